@@ -58,6 +58,7 @@ mod model;
 mod outbox;
 mod rules;
 mod runtime;
+mod saga;
 mod store;
 mod verbs;
 // Code depends on the target only here and in the `mod.rs` of `base`, `base::body`, `store` and `client`.
@@ -103,7 +104,6 @@ pub mod engine {
     #[cfg(target_arch = "wasm32")]
     pub use crate::web::browser_broker::BrowserBroker;
     pub use crate::{
-        activation::test_driver::{StepCall, StepError, TestRun, TestSaga},
         base::circuit_breaker::BreakerState,
         base::{body, clock, error, ids},
         broker::deliver::MAX_INBOUND_CONVERSATIONS,
@@ -135,7 +135,6 @@ pub mod engine {
         model::relay::{Receipt, RelayCheckpoint},
         model::row_filter::RowFilter,
         model::rows::{Message, Rows},
-        model::saga::RunState,
         model::stats::Counts,
         model::transmission::envelope::{Acknowledgement, MessageEnvelope},
         model::transmission::inbound::{GivenBody, GivenEnvelope},
@@ -146,6 +145,8 @@ pub mod engine {
         runtime::poller::IDLE as POLLER_IDLE,
         runtime::transaction::Transaction,
         runtime::view::{Extent, Page},
+        saga::RunState,
+        saga::test_driver::{StepCall, StepError, TestRun, TestSaga},
         verbs::begin_dialog::{BeginDialog, ConversationInfo},
         verbs::deliver::delivery::{DeliverContext, Delivery},
         verbs::end_conversation::{EndError, EndOptions, EndResult},

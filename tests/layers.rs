@@ -18,6 +18,7 @@ const LAYERS: [&str; 15] = [
     "broker",
     "activation",
     "web",
+    "saga",
     "outbox",
     "client",
     "wasm",

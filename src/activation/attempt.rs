@@ -55,8 +55,8 @@ impl Activation {
             Handled { result: Verdict::Unseen(None), evidence: Evidence::default(), context: Value::undefined() }
         } else {
             call.tx.begin_handling();
-            match &self.settings.saga {
-                Some(release) => self.take_step(call, release).await,
+            match &self.settings.owner {
+                Some(owner) => owner.attempt(self, call).await,
                 None => self.handler.handle(call, None, (attempts_left == 0).then_some(UNFINISHED)).await,
             }
         };
@@ -107,7 +107,7 @@ impl Activation {
     }
 
     /// The failure of a call whose commit was refused.
-    pub(super) fn refused(&self, call: &Call, error: &Error, evidence: &Evidence) -> Failed {
+    pub(crate) fn refused(&self, call: &Call, error: &Error, evidence: &Evidence) -> Failed {
         let failure = Failure {
             kind: FailureKind::Ordinary,
             error: error.into(),

@@ -8,7 +8,7 @@ use crate::base::ids::text;
 use crate::model::delayed::run::read_ids;
 use crate::model::{FailureKind, Outage, Rows};
 
-pub(super) fn first_id(rows: &[Rows]) -> Rc<str> {
+pub(crate) fn first_id(rows: &[Rows]) -> Rc<str> {
     text(rows.first().and_then(|rows| read_ids(&rows.ids).first().copied()).unwrap_or_default())
 }
 
@@ -48,7 +48,7 @@ impl Activation {
         let request = evidence.request(&message_id);
         // A handler that names a time means this message, unless the device is offline.
         // The runs of a saga wait for different servers, and have deadlines of their own.
-        let is_general = self.settings.saga.is_none()
+        let is_general = self.settings.owner.is_none()
             && matches!(failed.failure.kind, FailureKind::Later(after) if after.is_none() || evidence.is_offline);
         let destination: Rc<str> = if is_general && !evidence.has_results {
             self.backoffs.fail(EVERYWHERE, &message_id, Cause { is_deferral: true, is_own: false }, call.attempt);

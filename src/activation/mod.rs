@@ -7,7 +7,6 @@
 //! | `backlog`, `listing`, `index` | Which message is next while a destination is down |
 //! | `reader` | What a reader takes after an attempt: the next message, a retry, or half of a failed batch |
 //! | `attempt`, `health` | What is stored when a handler has ended, and what that says about its destination |
-//! | `saga` | Which function of a saga is called, and what is added to the run's history |
 //! | `backoff` | When a destination is down, and when it is probed. Routes use it too |
 
 mod attempt;
@@ -20,23 +19,25 @@ mod listing;
 mod phase;
 mod pool;
 mod reader;
-mod saga;
-#[cfg(feature = "engine")]
-pub(crate) mod test_driver;
 
+pub(crate) use self::health::first_id;
+pub(crate) use self::pool::Activation;
+
+use std::any::Any;
+use std::fmt;
 use std::ops::Deref;
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 
-pub(crate) use self::pool::Activation;
-pub(crate) use self::saga::Task;
 use crate::base::{Error, Value};
 use crate::broker::Broker;
-use crate::model::saga::PlannedStep;
+use crate::context::host::Host;
+use crate::model::notification::Subjects;
 use crate::model::{Assessment, Failure, Recoverability, Report, Rows, Thrown};
 use crate::runtime::skipper::Unknown;
 use crate::runtime::transaction::Transaction;
+use crate::verbs::receive::Attach;
 
 /// A broker, and whatever keeps it open.
 pub(crate) type SharedBroker = Rc<dyn Deref<Target = Broker>>;
@@ -51,8 +52,18 @@ pub(crate) struct Settings {
     pub(crate) policy: Policy,
     /// The handler only sends requests, so it is not the cause if attempts end with their tab.
     pub(crate) is_replay: bool,
-    /// For a saga's queue: the steps that this release has.
-    pub(crate) saga: Option<Vec<PlannedStep>>,
+    pub(crate) owner: Option<Box<dyn QueueOwner>>,
+}
+
+/// Decides what an attempt means in a queue whose rows are its own, as a saga's are.
+pub(crate) trait QueueOwner: fmt::Debug {
+    fn attach(&self) -> Attach;
+
+    /// In place of a call of the handler. It may make one, with a task.
+    fn attempt<'a>(&'a self, activation: &'a Activation, call: &'a Call) -> LocalBoxFuture<'a, Handled>;
+
+    /// A commit of any context has changed these subjects of the queue.
+    fn notified(&self, host: &Host, subjects: &Subjects);
 }
 
 /// What follows a failure.
@@ -65,12 +76,12 @@ pub(crate) struct Policy {
 
 /// The port to the application's handler.
 pub(crate) trait Handler {
-    /// Calls it, or with `poison` fails for good with that text instead. The activation ends the transaction. The handler of
-    /// a saga gets a `task`.
+    /// Calls it, or with `poison` fails for good with that text instead. The activation ends the transaction. A `task`
+    /// comes from the owner of the queue.
     fn handle<'a>(
         &'a self,
         call: &'a Call,
-        task: Option<&'a Task<'a>>,
+        task: Option<&'a dyn Any>,
         poison: Option<&'static str>,
     ) -> LocalBoxFuture<'a, Handled>;
 

@@ -15,7 +15,6 @@ use crate::base::{Error, ErrorCode, Notifier, Result, doubled};
 use crate::model::{Notification, Thrown};
 use crate::runtime::core::Observer;
 use crate::runtime::skipper::Skipper;
-use crate::runtime::transaction::Transaction;
 use crate::verbs::ReceiveOptions;
 
 /// A queue that is off is checked this often, because a notification can be lost. All times are in milliseconds.
@@ -28,9 +27,9 @@ const LONGEST_SLEEP: f64 = 4_000.0;
 
 /// The readers of one queue and one handler.
 pub(crate) struct Activation {
-    pub(super) broker: SharedBroker,
-    pub(super) settings: Settings,
-    pub(super) handler: Box<dyn Handler>,
+    pub(crate) broker: SharedBroker,
+    pub(crate) settings: Settings,
+    pub(crate) handler: Box<dyn Handler>,
     pub(crate) backoffs: Rc<Backoffs>,
     pub(super) backlog: Backlog,
     pub(super) skipper: Skipper,
@@ -49,8 +48,6 @@ pub(crate) struct Activation {
     is_woken: Cell<bool>,
     woken: Notifier,
     pub(super) stopping: Notifier,
-    /// The attempts whose steps are running, each with the id of its run.
-    pub(super) steps: RefCell<Vec<(Rc<str>, Rc<Transaction>)>>,
     /// The calls of `idle` that have no answer yet, oldest first.
     idlers: RefCell<Vec<Idler>>,
 }
@@ -93,7 +90,6 @@ impl Activation {
                 is_woken: Cell::new(false),
                 woken: Notifier::default(),
                 stopping: Notifier::default(),
-                steps: RefCell::default(),
                 idlers: RefCell::default(),
             }
         })
@@ -291,7 +287,9 @@ impl Observer for Activation {
     fn notified(&self, Notification { queues, enqueued, subjects, .. }: &Notification) {
         let is_enqueued = enqueued.contains(&self.settings.queue);
         if is_enqueued || queues.contains(&self.settings.queue) {
-            self.abort_steps(subjects);
+            if let Some(owner) = &self.settings.owner {
+                owner.notified(&self.broker.core.host, subjects);
+            }
             self.backlog.note(if is_enqueued { News::Work } else { News::Change });
             self.dispatch(Event::News(if is_enqueued || self.has_news() { News::Work } else { News::Change }));
         }

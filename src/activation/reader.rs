@@ -73,6 +73,9 @@ impl Activation {
         tx.stay_open_when_full();
         tx.heed(&self.skipper);
         tx.heed_cancels();
+        if let Some(owner) = &self.settings.owner {
+            tx.attach(owner.attach());
+        }
         if self.settings.policy.recoverability.finally != Finally::Rollback {
             tx.tolerate_unfinished();
         }
@@ -104,7 +107,7 @@ impl Activation {
             }
         }
         // A receive leaves the catalog current.
-        let is_saga = self.settings.saga.is_some();
+        let is_saga = self.settings.owner.is_some();
         let rows =
             rows.and_then(|rows| self.broker.core.catalog().queue_of_kind(&self.settings.queue, is_saga).map(|_| rows));
         match rows {

@@ -126,6 +126,6 @@ pub use crate::model::message::Status as RowStatus;
 #[doc(inline)]
 pub use crate::model::pending::PendingState;
 #[doc(inline)]
-pub use crate::model::saga::RunState;
+pub use crate::saga::RunState;
 #[doc(inline)]
 pub use crate::store::Durability;

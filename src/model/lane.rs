@@ -186,3 +186,8 @@ impl Conversation {
         self.lane.is_some() && self.side(ROLE).is_some_and(is_empty)
     }
 }
+
+/// The subject of the notification that a run has ended or is stuck. The package's `features/saga/results.ts` knows it too.
+pub(crate) fn result_subject(id: &str) -> Rc<str> {
+    format!("result:{id}").into()
+}

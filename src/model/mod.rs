@@ -44,7 +44,6 @@ pub(crate) mod record;
 pub(crate) mod relay;
 pub(crate) mod row_filter;
 pub(crate) mod rows;
-pub(crate) mod saga;
 pub(crate) mod sequences;
 pub(crate) mod stats;
 pub(crate) mod time_units;

@@ -1,5 +1,6 @@
 //! Queue rows as a reader gets them: columns of one conversation, which the caller expands to messages.
 
+use std::any::Any;
 use std::rc::Rc;
 
 use crate::base::{Decoded, EndpointId, Instant, Role, Value};
@@ -15,7 +16,6 @@ use crate::model::history::{History, Precedents};
 use crate::model::lane::LaneRecord;
 use crate::model::message::{Class, Run, Status, count, system};
 use crate::model::reason::Reason;
-use crate::model::saga::SagaRun;
 
 /// An endpoint, and the class and number of one of its rows.
 pub(crate) type RowAddress = (EndpointId, (Class, u64));
@@ -84,8 +84,8 @@ pub struct Rows {
     /// Of rows that activation receives: what is known about earlier attempts.
     pub(crate) history: Option<Box<History>>,
     pub(crate) precedents: Option<Box<Precedents>>,
-    /// Of a saga's event that activation receives: the whole run.
-    pub(crate) run: Option<Rc<SagaRun>>,
+    /// What the owner of the queue has read with them.
+    pub(crate) attachment: Option<Rc<dyn Any>>,
     /// Of a message in the error queue, or in the list of failed ones: where and how it failed.
     pub(crate) failed: Option<Rc<FailedAt>>,
     pub(crate) types: Column<Rc<str>>,
@@ -146,7 +146,7 @@ impl Rows {
             from_service: None,
             history: None,
             precedents: None,
-            run: None,
+            attachment: None,
             failed: owner.lane.as_ref().and_then(|lane| lane.failed.clone()),
             first,
             retry,

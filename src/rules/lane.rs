@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use crate::base::ids::conversation_id;
 use crate::base::{Error, Value};
-use crate::model::lane::{LaneRecord, ROLE, named, names_of_key};
+use crate::model::lane::{LaneRecord, ROLE, named, names_of_key, result_subject};
 use crate::model::{Conversation, DEFAULT, Due, EndpointRecord, FailedAt, Lane, LaneKey, State, record};
 use crate::rules::{membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
@@ -135,5 +135,23 @@ pub(crate) fn remove(work: &mut Work<'_>, mut conversation: Box<Conversation>) -
     work.write(Change::Delete(StoreName::Members, lane.name()));
     conversation.target = None;
     work.save(conversation);
+    Ok(())
+}
+
+/// Deletes the lane of a saga's run, which has ended, with its retained rows.
+pub(crate) fn remove_closed(work: &mut Work<'_>, lane: Box<Conversation>) -> VerbResult<()> {
+    let side = lane.require_side(ROLE)?;
+    work.count(side.service, |counters| counters.kept = counters.kept.saturating_sub(side.kept))?;
+    remove(work, lane)
+}
+
+/// Wakes the calls that wait until a saga's run has ended or is stuck.
+pub(crate) fn announce_result(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<()> {
+    let id = lane
+        .lane
+        .as_ref()
+        .and_then(|lane| lane.key.text())
+        .ok_or_else(|| Error::internal("a run is the lane of its id"))?;
+    work.changes.notification.subjects.add(&result_subject(id));
     Ok(())
 }

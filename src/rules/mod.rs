@@ -63,7 +63,6 @@ pub(crate) mod retention;
 pub(crate) mod retry_state;
 pub(crate) mod reuse;
 pub(crate) mod run_reader;
-pub(crate) mod saga;
 pub(crate) mod send;
 pub(crate) mod skips;
 mod subjects;

@@ -26,7 +26,7 @@ use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
 use crate::rules::resume::{MissedResume, end_outage};
 use crate::rules::run_reader::read_id;
-use crate::rules::{clock_skew, error_queue, holds, outcomes, pauses, replaced, retry_state, saga};
+use crate::rules::{clock_skew, error_queue, holds, lane, outcomes, pauses, replaced, retry_state};
 use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work, for_all, pass_over};
 
 /// The cap, in milliseconds, for waits that keep growing.
@@ -201,7 +201,7 @@ impl Recover {
         }
         let is_replaced = side.is_replaced(row);
         if is_saga && decision.is_final() {
-            saga::announce_result(work, &conversation)?;
+            lane::announce_result(work, &conversation)?;
         }
         work.save(conversation.clone());
         if is_replaced && replaced::end(work, &conversation)? {

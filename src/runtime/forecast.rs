@@ -28,7 +28,7 @@ pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&dyn Verb, u64)]) -> Vec<F
             consumes.extend(consumed(&commit.verbs));
         }
         if let Some(next) = verb.downcast::<ReceiveNext>()
-            && !next.continues_run
+            && !next.continues_lane
             && let Some(queue) = catalog.queues.get(&next.receive.queue)
         {
             readers.entry(queue.number).or_default().push(*call);

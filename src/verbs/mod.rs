@@ -33,7 +33,6 @@ pub(crate) mod redrive;
 pub(crate) mod relay;
 mod relay_failures;
 pub(crate) mod retained_read;
-pub(crate) mod saga;
 pub(crate) mod send;
 pub(crate) mod timer;
 pub(crate) mod transmit;

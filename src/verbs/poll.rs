@@ -13,7 +13,7 @@ use crate::rules::delayed::due::{DueMessages, read_due};
 use crate::rules::local_delivery::Progress;
 use crate::rules::remote::closed;
 use crate::rules::{
-    archive, arrival, clock_skew, dedupe, dropped, expiry, lifetime, local_delivery, outcomes, resume, saga,
+    archive, arrival, clock_skew, dedupe, dropped, expiry, lane, lifetime, local_delivery, outcomes, resume,
 };
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{Interrupt, Needs, ReserveShare, Stores, Then, Verb, VerbResult, Work};
@@ -314,7 +314,7 @@ fn age_retained(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
 /// Removes a target in state CD, or a saga's run that has been kept long enough.
 fn remove_ended(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
     match work.conversation(due.number)?.filter(|ended| ended.closes == Some((due.at, due.stamp))) {
-        Some(run) if run.lane.is_some() => saga::remove(work, run),
+        Some(run) if run.lane.is_some() => lane::remove_closed(work, run),
         Some(conversation) => closed::expire(work, conversation),
         None => Ok(()),
     }

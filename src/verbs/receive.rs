@@ -1,5 +1,6 @@
 //! RECEIVE: its options and checks. `receive_selection.rs` or `receive_batch.rs` chooses the rows, and [`Consume`] removes them.
 
+use std::any::Any;
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
@@ -8,10 +9,10 @@ use serde::Deserialize;
 use crate::base::{Decoded, Error, Instant, Result};
 use crate::context::Context;
 use crate::model::time_units::check_duration;
-use crate::model::{History, Precedents, QueueDefinition, Rows};
+use crate::model::{Conversation, History, Precedents, QueueDefinition, Rows};
 use crate::rules::consume::Consume;
 use crate::rules::poison::UNFINISHED;
-use crate::rules::{finish, pauses, saga};
+use crate::rules::{finish, pauses};
 use crate::verbs::errors;
 use crate::verbs::receive_batch::{self, Reservation};
 use crate::verbs::receive_selection::select;
@@ -77,11 +78,15 @@ pub(crate) struct Received {
     pub(crate) consumes: Vec<Consume>,
 }
 
+/// Reads what the owner of a queue needs with the rows of a lane, in the same storage transaction.
+pub(crate) type Attach = fn(&mut Work<'_>, &Conversation) -> VerbResult<Option<Rc<dyn Any>>>;
+
 /// RECEIVE. An empty `queue` means that of `options.conversation`.
 pub(crate) struct Receive {
     pub(crate) queue: Rc<str>,
     pub(crate) options: ReceiveOptions,
     pub(crate) span: Span,
+    pub(crate) attach: Option<Attach>,
 }
 
 impl Verb for Receive {
@@ -142,7 +147,7 @@ impl Verb for Receive {
 impl Receive {
     /// From one conversation group.
     pub(crate) fn new(queue: &str, options: ReceiveOptions) -> Self {
-        Self { queue: queue.into(), options, span: Span::Group }
+        Self { queue: queue.into(), options, span: Span::Group, attach: None }
     }
 
     /// Whether it is from one given conversation or group.
@@ -159,7 +164,7 @@ impl Receive {
     /// Reads ready rows. The conversations of a group come by descending priority; in each,
     /// DialogTimers come first, then the Error, then the rest by sequence number.
     pub(super) fn read(&self, work: &mut Work<'_>) -> VerbResult<Received> {
-        let Self { queue: name, options, span } = self;
+        let Self { queue: name, options, span, attach } = self;
         work.after_others()?;
         let queue = find_queue(work, name, options)?;
         let mut received = select_rows(work, &queue, options, span)?;
@@ -167,11 +172,11 @@ impl Receive {
             add_history(work, &queue, &mut received)?;
             add_precedents(work, &queue, &mut received)?;
         }
-        if queue.is_saga
+        if let Some(attach) = attach.filter(|_| queue.is_saga)
             && let (Some(rows), Some(consume)) = (received.rows.first_mut(), received.consumes.first())
         {
             let lane = work.require_conversation(consume.side.conversation)?;
-            rows.run = saga::receive(work, &lane)?.map(Rc::new);
+            rows.attachment = attach(work, &lane)?;
         }
         Ok(received)
     }

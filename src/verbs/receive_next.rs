@@ -24,8 +24,8 @@ pub(crate) struct ReceiveNext {
     pub(crate) after: Cell<Option<u64>>,
     /// Identifies the new transaction in the marks on lanes.
     pub(crate) reader: u64,
-    /// That commit leaves the next event of a saga's run. It is first in receive order, so this needs no forecast.
-    pub(crate) continues_run: bool,
+    /// That commit leaves the next row of its lane. It is first in receive order, so this needs no forecast.
+    pub(crate) continues_lane: bool,
 }
 
 impl Verb for ReceiveNext {

@@ -1,6 +1,7 @@
 //! `RawActivation`, and the package's handlers as an [`activation::Handler`](Handler). `pkg/src/wasm/raw.ts` has the types
 //! of the callbacks and their results. A handler gets only the messages that its broker's own definitions have.
 
+use std::any::Any;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
@@ -17,13 +18,15 @@ use super::saga::RawTask;
 use super::transaction::RawTransaction;
 use super::{history, input};
 use crate::activation::{
-    Activation, Call, Evidence, Failed, Handled, Handler, Policy, Request, Settings, Stored, Task, Verdict,
+    Activation, Call, Evidence, Failed, Handled, Handler, Policy, Request, Settings, Stored, Verdict,
 };
 use crate::base::{Error, Result, Value};
 use crate::model::record::float;
 use crate::model::{Definitions, OwnContracts, Rows, ServiceChange, Thrown};
 use crate::rules::definitions::define::Define;
 use crate::runtime::skipper::Unknown;
+use crate::saga;
+use crate::saga::Task;
 use crate::verbs::alter::AlterService;
 use crate::web::convert::{read, read_or_default, write};
 use crate::work::Verb;
@@ -48,7 +51,7 @@ impl RawBroker {
         let (recoverability, holds) =
             input::recoverability(&options.field("policy").0).map_err(|error| to_js(&error))?;
         let settings = match read(&options.field("steps").0, "steps").map_err(|error| to_js(&error))? {
-            Some(steps) => Settings::of_saga(queue.into(), steps, max_readers),
+            Some(steps) => saga::settings(queue.into(), steps, max_readers),
             None => Settings {
                 queue: queue.into(),
                 max_readers: max_readers.unwrap_or(1),
@@ -56,7 +59,7 @@ impl RawBroker {
                 across_keys: flag(&options, "acrossKeys"),
                 policy: Policy { recoverability, holds },
                 is_replay: flag(&options, "isReplay"),
-                saga: None,
+                owner: None,
             },
         };
         let activation = Activation::new(
@@ -174,7 +177,7 @@ impl Handler for Given {
     fn handle<'a>(
         &'a self,
         call: &'a Call,
-        task: Option<&'a Task<'a>>,
+        task: Option<&'a dyn Any>,
         poison: Option<&'static str>,
     ) -> LocalBoxFuture<'a, Handled> {
         if let Some(unknown) = self.unknown(&call.rows) {
@@ -183,7 +186,7 @@ impl Handler for Given {
         }
         let tx = RawTransaction { transaction: Rc::clone(&call.tx) }.into();
         let attempt = float(call.attempt).into();
-        let task = write(&task.map(RawTask::from)).unwrap_or_default();
+        let task = write(&task.and_then(<dyn Any>::downcast_ref::<Task>).map(RawTask::from)).unwrap_or_default();
         let handling = self.call(
             "handle",
             &[&tx, &batches(&call.rows), &attempt, &call.is_announced.into(), &poison.into(), &call.earlier.0, &task],

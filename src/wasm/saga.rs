@@ -9,10 +9,9 @@ use wasm_bindgen::prelude::*;
 use super::error::{checked, promise};
 use super::transaction::RawTransaction;
 use super::{RawBroker, input, output};
-use crate::activation::Task;
 use crate::base::{Result, Value};
-use crate::model::saga::{Event, EventKind, RunState, SagaRun};
-use crate::verbs::saga::{ChangeRun, DefineSaga, RunAction, RunChange};
+use crate::saga::verbs::{ChangeRun, DefineSaga, RunAction, RunChange};
+use crate::saga::{Event, EventKind, RunState, SagaRun, Task, limit_step};
 use crate::web::convert::{Opaque, read, write};
 
 #[wasm_bindgen]
@@ -30,7 +29,7 @@ impl RawTransaction {
     #[wasm_bindgen(js_name = limitStep)]
     pub fn limit_step(&self, timeout: Option<f64>) -> Promise {
         let transaction = Rc::clone(&self.transaction);
-        promise(async move { transaction.limit_step(timeout).await.map(|()| JsValue::UNDEFINED) })
+        promise(async move { limit_step(&transaction, timeout).await.map(|()| JsValue::UNDEFINED) })
     }
 }
 
@@ -113,9 +112,9 @@ pub(super) struct RawTask<'a> {
     run_key: &'a str,
 }
 
-impl<'a> From<&'a Task<'a>> for RawTask<'a> {
-    fn from(task: &'a Task<'a>) -> Self {
+impl<'a> From<&'a Task> for RawTask<'a> {
+    fn from(task: &'a Task) -> Self {
         let Task { run, step, is_undo, is_last, key, run_key } = task;
-        Self { run: (*run).into(), step, is_undo: *is_undo, is_last: *is_last, key, run_key }
+        Self { run: (&**run).into(), step, is_undo: *is_undo, is_last: *is_last, key, run_key }
     }
 }

@@ -13,7 +13,6 @@ use super::Saga;
 use super::context::{StepContext, StepName, UndoContext};
 use super::driver::{self, Function, Step};
 use super::run::{Results, read_input};
-use crate::activation::Settings;
 use crate::base::{Body, Error};
 use crate::client::body::encode;
 use crate::client::connection::Connection;
@@ -23,8 +22,9 @@ use crate::client::handler::HandlerError;
 use crate::client::scope::Scope;
 use crate::client::time::millis;
 use crate::client::worker::Worker;
-use crate::model::saga::{Plan, PlannedStep};
-use crate::verbs::saga::DefineSaga;
+use crate::saga;
+use crate::saga::verbs::DefineSaga;
+use crate::saga::{Plan, PlannedStep};
 
 impl Client {
     /// The saga `name`, whose runs have inputs of type `I`. Add its steps, and await it at every start of the app: that
@@ -83,7 +83,7 @@ impl<I, Last> SagaBuilder<I, Last> {
         let run = Rc::new(run);
         let run: Function = Box::new(move |task, context| {
             let run = Rc::clone(&run);
-            let input = read_input(task.run)?;
+            let input = read_input(&task.run)?;
             Ok(async move { Ok(encode(&run(input, &context).await?)) }.boxed_local())
         });
         let check_result = |results: &Results, name: &str| results.get::<R>(name).map(drop);
@@ -113,7 +113,7 @@ impl<I, Last> SagaBuilder<I, Last> {
         let plan = Plan { steps: planned.collect(), deadline: None, keep };
         Scope::new(&connection, None).call(DefineSaga { name: Rc::clone(&name), plan: plan.clone() }).await?;
 
-        let settings = Settings::of_saga(Rc::clone(&name), plan.steps.clone(), max_readers);
+        let settings = saga::settings(Rc::clone(&name), plan.steps.clone(), max_readers);
         let worker = Worker::start(&connection, settings, f64::INFINITY, driver::handler(&connection, steps));
         worker.clone().detach();
         Ok(Saga { connection, name, plan: Rc::new(plan), worker, input: PhantomData })
@@ -130,7 +130,7 @@ impl<I: DeserializeOwned + 'static, R: DeserializeOwned + 'static> SagaBuilder<I
         let undo = Rc::new(undo);
         let undo: Function = Box::new(move |task, context| {
             let undo = Rc::clone(&undo);
-            let input = read_input(task.run)?;
+            let input = read_input(&task.run)?;
             let context = UndoContext::new(task, context)?;
             Ok(async move { undo(input, &context).await.map(|_| Ok(Body::none())) }.boxed_local())
         });

@@ -7,9 +7,9 @@ use std::ops::Deref;
 use serde::de::DeserializeOwned;
 
 use super::run::Results;
-use crate::activation::Task;
 use crate::client::error::Result;
 use crate::client::transaction::Transaction;
+use crate::saga::Task;
 
 /// The name of a step whose result has the type `R`: `const CHARGE: StepName<Receipt> = StepName::new("charge");`.
 ///
@@ -62,12 +62,12 @@ pub struct StepContext {
 }
 
 impl StepContext {
-    pub(super) fn new(task: &Task<'_>, tx: &Transaction) -> Self {
+    pub(super) fn new(task: &Task, tx: &Transaction) -> Self {
         Self {
             id: task.run.id.to_string(),
             idempotency_key: task.key.to_string(),
             tx: tx.lend_to_step(),
-            results: Results::of(task.run),
+            results: Results::of(&task.run),
         }
     }
 
@@ -91,8 +91,8 @@ pub struct UndoContext<R> {
 }
 
 impl<R: DeserializeOwned> UndoContext<R> {
-    pub(super) fn new(task: &Task<'_>, step: StepContext) -> Result<Self> {
-        Ok(Self { result: step.results.get_if_stored(task.step)?, run_key: task.run_key.to_string(), step })
+    pub(super) fn new(task: &Task, step: StepContext) -> Result<Self> {
+        Ok(Self { result: step.results.get_if_stored(&task.step)?, run_key: task.run_key.to_string(), step })
     }
 }
 

@@ -27,8 +27,8 @@ use super::time::instant;
 use super::transaction::Transaction;
 use super::worker::Worker;
 use crate::base::{Body, Error};
-use crate::model::saga::Plan;
-use crate::verbs::saga::{ChangeRun, RunAction, RunChange};
+use crate::saga::Plan;
+use crate::saga::verbs::{ChangeRun, RunAction, RunChange};
 
 /// Steps that are either all done, or undone in reverse order. Each run has an id and an input of type `I`. See
 /// [`Client::saga`](super::Client::saga).

@@ -11,7 +11,7 @@ use crate::client::body::decode_named;
 use crate::client::error::{ClientError, Result};
 use crate::client::id::ConversationHandle;
 use crate::client::time::system_time;
-use crate::model::saga::{Event, EventKind, RunState, SagaRun};
+use crate::saga::{Event, EventKind, RunState, SagaRun};
 
 /// A run of a [`Saga`](super::Saga), at one moment. It holds the stored results, so it is not `Send`.
 #[derive(Clone, Debug, PartialEq, Eq)]

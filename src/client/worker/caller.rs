@@ -1,12 +1,13 @@
 //! Calls a worker's handler for the engine's activation.
 
+use std::any::Any;
 use std::cell::Cell;
 use std::pin::pin;
 use std::rc::Rc;
 
 use futures_util::future::{LocalBoxFuture, poll_fn, poll_immediate, ready};
 
-use crate::activation::{Call, Evidence, Handled, Handler, Stored, Task, Verdict};
+use crate::activation::{Call, Evidence, Handled, Handler, Stored, Verdict};
 use crate::base::{Body, Error, Value};
 use crate::client::connection::Connection;
 use crate::client::error::Result;
@@ -18,9 +19,9 @@ use crate::client::transaction::Transaction;
 
 /// `Ok` holds the handler's result, or why that can't be serialized.
 type Output = Result<Result<Body>, HandlerError>;
-/// That of a saga gets a task.
+/// That of a saga gets a `saga::Task`.
 pub(in crate::client) type RowHandler =
-    Box<dyn for<'a> Fn(&'a [Row], Option<&'a Task<'a>>, &'a Transaction) -> LocalBoxFuture<'a, Output>>;
+    Box<dyn for<'a> Fn(&'a [Row], Option<&'a dyn Any>, &'a Transaction) -> LocalBoxFuture<'a, Output>>;
 
 /// What a worker's handle shares with its calls.
 #[derive(Default)]
@@ -43,7 +44,7 @@ impl Handler for Caller {
     fn handle<'a>(
         &'a self,
         call: &'a Call,
-        task: Option<&'a Task<'a>>,
+        task: Option<&'a dyn Any>,
         poison: Option<&'static str>,
     ) -> LocalBoxFuture<'a, Handled> {
         Box::pin(async move {
@@ -86,7 +87,7 @@ impl Handler for Caller {
 }
 
 impl Caller {
-    async fn call(&self, messages: &[Row], task: Option<&Task<'_>>, tx: &Transaction, is_announced: bool) -> Output {
+    async fn call(&self, messages: &[Row], task: Option<&dyn Any>, tx: &Transaction, is_announced: bool) -> Output {
         let mut handling = pin!(catch_panic((self.handler)(messages, task, tx)));
         let mut handling = poll_fn(|context| {
             self.control.is_in_handler.set(true);

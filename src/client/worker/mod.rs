@@ -68,7 +68,7 @@ impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
             across_keys: false,
             policy: Policy::default(),
             is_replay: false,
-            saga: None,
+            owner: None,
         };
         Self { connection: Rc::clone(connection), release, read, settings, timeout: f64::INFINITY, sends: PhantomData }
     }

@@ -18,7 +18,6 @@ pub(crate) mod pending_changes;
 pub(crate) mod pending_count;
 mod pending_places;
 pub(crate) mod queues;
-pub(crate) mod runs;
 pub(crate) mod select;
 pub(crate) mod stats;
 mod streams;

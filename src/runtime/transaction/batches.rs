@@ -74,7 +74,7 @@ impl Transaction {
     ) -> Result<Vec<Rows>> {
         let is_batch = !matches!(span, Span::Group);
         let options = ReceiveOptions { skipper: self.attempts.skipper.get(), ..options };
-        let receive = Rc::new(Receive { span, ..Receive::new(queue, options) });
+        let receive = Rc::new(Receive { span, attach: self.amendments.attach.get(), ..Receive::new(queue, options) });
         let Received { rows, consumes } = calling(self.execute(receive, cancelled)).await?;
         if is_batch {
             self.batch.borrow_mut().extend(consumes);

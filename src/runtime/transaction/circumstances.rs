@@ -19,7 +19,7 @@ impl Transaction {
     /// the attempts that never ended no longer count toward the limit for poison messages.
     pub fn progress(&self, amount: f64) {
         self.attempts.progress(&self.core, amount);
-        self.step.progressed.notify();
+        self.amendments.progressed.notify();
     }
 
     /// It has received messages from `queue`.

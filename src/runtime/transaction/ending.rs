@@ -23,11 +23,11 @@ impl Transaction {
     pub async fn commit(&self) -> Result<()> {
         let state = self.borrow_state().await?;
         let calls = self.with_failures(&state.done);
-        if let Err(error) = check_failures(&self.step.applied_to(calls.clone())) {
+        if let Err(error) = check_failures(&self.amendments.applied_to(calls.clone())) {
             self.return_state(state);
             return Err(error);
         }
-        let verbs = self.step.applied_to(state.with_checks(calls));
+        let verbs = self.amendments.applied_to(state.with_checks(calls));
         self.phase.set(Phase::Committing);
         let outcome = if verbs.is_empty() {
             Ok(())

@@ -17,9 +17,9 @@ mod dry_run;
 mod ending;
 #[cfg(target_arch = "wasm32")]
 mod holding;
+mod owner;
 mod preview;
 pub(crate) mod stages;
-mod steps;
 mod successor;
 mod verdicts;
 
@@ -36,7 +36,7 @@ use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 
 use self::circumstances::Circumstances;
-use self::steps::Step;
+use self::owner::Amendments;
 use self::verdicts::FirstReceive;
 use crate::base::{Body, EndpointId, Error, ErrorCode, Instant, Means, Notifier, Result};
 use crate::context::group_locks::Caller;
@@ -94,7 +94,7 @@ pub struct Transaction {
     /// The first row received: the one that [`Self::recover`] counts a failure against.
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
     first_receive: RefCell<FirstReceive>,
-    step: Step,
+    amendments: Amendments,
     /// What it has received from lanes, where `cancel` can remove it.
     cancellable: RefCell<Vec<Consume>>,
     /// Its batch across keys, or the one that it reserves.
@@ -190,7 +190,7 @@ impl Transaction {
             results: Results::default(),
             first: RefCell::default(),
             first_receive: RefCell::default(),
-            step: Step::default(),
+            amendments: Amendments::default(),
             cancellable: RefCell::default(),
             batch: RefCell::default(),
             next_locks: Cell::default(),

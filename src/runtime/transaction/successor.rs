@@ -36,8 +36,9 @@ impl Transaction {
             return self.check_open().map(|()| Vec::new());
         }
         let (after, reader) = (Cell::new(Some(previous.number)), self.attempts.reader);
-        let continues_run = previous.step.continues_run.get();
-        let next = ReceiveNext { receive: Receive::new(queue, options), after, reader, continues_run };
+        let continues_lane = previous.amendments.continues_lane.get();
+        let receive = Receive { attach: self.amendments.attach.get(), ..Receive::new(queue, options) };
+        let next = ReceiveNext { receive, after, reader, continues_lane };
         let this = Rc::clone(self);
         let began = self.core.host.pulse.clock.now();
         let received = calling::<Received>(self.execute(Rc::new(next), Some(Rc::new(move || !this.is_open())))).await;

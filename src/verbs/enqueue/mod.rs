@@ -287,7 +287,7 @@ impl Enqueue {
     }
 }
 
-pub(super) fn check_key(argument: &str, key: &str) -> Result<()> {
+pub(crate) fn check_key(argument: &str, key: &str) -> Result<()> {
     if key.chars().take(MAX_TEXT + 1).count() > MAX_TEXT {
         return Err(Error::invalid_argument(argument, "is longer than 1 024 characters"));
     }

@@ -1,31 +1,31 @@
-//! What the attempt at a saga's step needs of its transaction.
+//! What the owner of a queue needs of the transaction of an attempt.
 
 use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 
-use futures_util::future::{Either, LocalBoxFuture, select};
+use futures_util::future::{LocalBoxFuture, select};
 
 use super::Transaction;
-use crate::base::{Body, Error, ErrorCode, Notifier, Result};
+use crate::base::{Body, Notifier};
 use crate::model::Loss;
-use crate::model::saga::TIMEOUT;
 use crate::rules::turn::SetWaiting;
 use crate::store::Mode;
+use crate::verbs::receive::Attach;
 use crate::work::Verb;
 
-/// How an activation has changed a commit.
+/// How the owner has changed the receives and the commit.
 #[derive(Default)]
-pub(super) struct Step {
-    /// Starts the step's timeout again.
+pub(super) struct Amendments {
+    pub(super) attach: Cell<Option<Attach>>,
     pub(super) progressed: Notifier,
     drops_calls: Cell<bool>,
     /// The commit leaves the next row of the same lane for the same reader.
-    pub(super) continues_run: Cell<bool>,
+    pub(super) continues_lane: Cell<bool>,
     first: OnceCell<Rc<dyn Verb>>,
     last: OnceCell<Rc<dyn Verb>>,
 }
 
-impl Step {
+impl Amendments {
     pub(super) fn applied_to(&self, mut verbs: Vec<Rc<dyn Verb>>) -> Vec<Rc<dyn Verb>> {
         if self.drops_calls.get() {
             verbs.truncate(1);
@@ -39,9 +39,19 @@ impl Step {
 }
 
 impl Transaction {
+    /// Makes its receives read more.
+    pub(crate) fn attach(&self, attach: Attach) {
+        self.amendments.attach.set(Some(attach));
+    }
+
+    /// Resolves when it ends or reports [progress](Self::progress).
+    pub(crate) fn next_progress(&self) -> impl Future + Unpin {
+        select(self.ended.listen(), self.amendments.progressed.listen())
+    }
+
     /// Makes the commit leave out all calls after the first receive, also those that are still under way.
     pub(crate) fn drop_calls(&self) {
-        self.step.drops_calls.set(true);
+        self.amendments.drops_calls.set(true);
     }
 
     /// Makes the commit fail if another reader has received the row since, after this one has lost its lock.
@@ -49,7 +59,7 @@ impl Transaction {
         if self.is_marked() {
             let received = self.cancellable.borrow().clone();
             let check = SetWaiting { reader: self.attempts.reader, received, is_waiting: false, is_marked: true };
-            self.step.first.get_or_init(|| Rc::new(check));
+            self.amendments.first.get_or_init(|| Rc::new(check));
         }
     }
 
@@ -61,28 +71,10 @@ impl Transaction {
         }
     }
 
-    /// Resolves when the transaction has ended.
-    ///
-    /// # Errors
-    /// `Timeout` if its step first goes `timeout` milliseconds without reporting [progress](Self::progress).
-    pub(crate) async fn limit_step(&self, timeout: Option<f64>) -> Result<()> {
-        let timeout = timeout.unwrap_or(TIMEOUT);
-        while self.is_open() {
-            let news = select(self.ended.listen(), self.step.progressed.listen());
-            if let Either::Right(_) = select(news, self.core.host.timer.limit(timeout)).await {
-                let text = format!(
-                    "The step has had no answer within {timeout} ms. If it needs longer, raise its `timeout`, or call `tx.progress` while it works."
-                );
-                return Err(Error::new(ErrorCode::Timeout, text));
-            }
-        }
-        Ok(())
-    }
-
     /// Makes the commit end with a verb that needs no dry run.
-    pub(crate) fn end_with(&self, verb: Rc<dyn Verb>, continues_run: bool) {
-        if self.step.last.set(verb).is_ok() {
-            self.step.continues_run.set(continues_run);
+    pub(crate) fn end_with(&self, verb: Rc<dyn Verb>, continues_lane: bool) {
+        if self.amendments.last.set(verb).is_ok() {
+            self.amendments.continues_lane.set(continues_lane);
         }
     }
 

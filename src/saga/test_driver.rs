@@ -1,21 +1,22 @@
 //! An untyped driver of a saga, for the simulation. It makes the same calls as the package's.
 
+use std::any::Any;
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 
-use super::health::first_id;
-use super::{Activation, Call, Evidence, Failed, Handled, Handler, Settings, Stored, Task, Verdict};
+use crate::activation::{Activation, Call, Evidence, Failed, Handled, Handler, Stored, Verdict, first_id};
 use crate::base::{Body, Error, Instant, Result, Value};
 use crate::broker::Broker;
 use crate::features::views::Extent;
-use crate::features::views::runs::{RunFilter, Runs};
-use crate::model::saga::{EventKind, Plan, PlannedStep, RunState, SagaRun};
 use crate::model::{Assessment, Failure, FailureKind, Report, Thrown};
 use crate::runtime::call::Execute;
 use crate::runtime::transaction::Transaction;
 use crate::runtime::view::Query;
-use crate::verbs::saga::{ChangeRun, DefineSaga, RunAction, RunChange};
+use crate::saga;
+use crate::saga::runs::{RunFilter, Runs};
+use crate::saga::verbs::{ChangeRun, DefineSaga, RunAction, RunChange};
+use crate::saga::{EventKind, Plan, PlannedStep, RunState, SagaRun, Task};
 
 /// A run.
 #[derive(Debug)]
@@ -101,7 +102,7 @@ impl TestSaga {
         let steps: Vec<_> = steps.iter().map(|&(name, has_undo)| PlannedStep { name: name.into(), has_undo }).collect();
         let plan = Plan { steps: steps.clone(), deadline: None, keep: None };
         broker.call(DefineSaga { name: name.into(), plan: plan.clone() }).await?;
-        let settings = Settings::of_saga(name.into(), steps, Some(max_readers));
+        let settings = saga::settings(name.into(), steps, Some(max_readers));
         let handler = Box::new(Steps { saga: name.into(), function });
         Ok(Self { activation: Activation::new(Rc::new(broker), settings, handler, || 0.5), plan })
     }
@@ -198,15 +199,17 @@ impl Handler for Steps {
     fn handle<'a>(
         &'a self,
         call: &'a Call,
-        task: Option<&'a Task<'a>>,
+        task: Option<&'a dyn Any>,
         _poison: Option<&'static str>,
     ) -> LocalBoxFuture<'a, Handled> {
         Box::pin(async move {
             let handled = |result| Handled { result, evidence: Evidence::default(), context: Value::undefined() };
-            let Some(task) = task else { return handled(Verdict::Unseen(None)) };
+            let Some(task) = task.and_then(<dyn Any>::downcast_ref::<Task>) else {
+                return handled(Verdict::Unseen(None));
+            };
             let step = StepCall {
-                run: task.run.into(),
-                step: Rc::clone(task.step),
+                run: (&*task.run).into(),
+                step: Rc::clone(&task.step),
                 is_undo: task.is_undo,
                 key: Rc::clone(&task.key),
                 run_key: Rc::clone(&task.run_key),

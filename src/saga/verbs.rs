@@ -3,13 +3,15 @@
 
 use std::rc::Rc;
 
+use super::history;
 use crate::base::{Body, Error, ErrorCode, Instant, Result};
 use crate::context::Context;
 use crate::model::lane::ROLE;
-use crate::model::saga::{Event, EventKind, Plan, RunState, cancel_subject};
 use crate::model::{Conversation, FIRST_QUEUE, Lane, QueueOptions};
 use crate::rules::definitions::define::Defining;
-use crate::rules::{lane, resume, saga};
+use crate::rules::{lane, resume};
+use crate::saga::rule::cancel_subject;
+use crate::saga::{Event, EventKind, Plan, RunState};
 use crate::store::StoreName;
 use crate::verbs::enqueue::check_key;
 use crate::work::{Needs, Purpose, ReadSet, ReserveShare, Stores, Then, Verb, VerbResult, Work};
@@ -58,7 +60,7 @@ impl Verb for ChangeRun {
     }
 
     fn run(&self, work: &mut Work<'_>) -> VerbResult<RunChange> {
-        let name = Lane::of_run(saga::service_of(work, &self.saga)?, &self.id);
+        let name = Lane::of_run(history::service_of(work, &self.saga)?, &self.id);
         let found = lane::find(&name, work)?;
         if let RunAction::Start(plan, input) = &self.action {
             return match found {
@@ -103,7 +105,7 @@ impl ChangeRun {
         }
         let lane = lane::open(name, work, &self.saga)?;
         let started = Event { body: input.clone(), ..Event::new(EventKind::Started, None, None) };
-        saga::append(work, lane, &[started], Some(plan)).map(|()| RunChange::Made(true))
+        history::append(work, lane, &[started], Some(plan)).map(|()| RunChange::Made(true))
     }
 
     fn refuse_start(&self, work: &mut Work<'_>, lane: &Conversation) -> VerbResult<RunChange> {
@@ -113,32 +115,32 @@ impl ChangeRun {
             return work.reject(Error::new(ErrorCode::Conflict, text));
         }
         work.after_others()?;
-        let start = saga::read(work, lane)?.and_then(|run| run.history.events.into_iter().next());
+        let start = history::read(work, lane)?.and_then(|run| run.history.events.into_iter().next());
         Ok(start.map_or(RunChange::Made(false), |start| RunChange::Exists(start.body)))
     }
 }
 
 fn cancel(work: &mut Work<'_>, lane: Box<Conversation>, id: &str) -> VerbResult<bool> {
-    if saga::read(work, &lane)?.is_none_or(|run| run.state != RunState::Running) {
+    if history::read(work, &lane)?.is_none_or(|run| run.state != RunState::Running) {
         return Ok(false);
     }
     end_wait(work, &lane)?;
     let lane = work.require_conversation(lane.number)?;
     work.changes.notification.subjects.add(&cancel_subject(id));
     let cancelled = Event::new(EventKind::Cancelled, None, Some("The run was cancelled."));
-    saga::append(work, lane, &[cancelled], None).map(|()| true)
+    history::append(work, lane, &[cancelled], None).map(|()| true)
 }
 
 fn abandon(work: &mut Work<'_>, lane: Box<Conversation>) -> VerbResult<bool> {
-    let run = saga::read(work, &lane)?;
+    let run = history::read(work, &lane)?;
     let number = lane.number;
     let text = match run.as_ref().and_then(|run| run.last_error()) {
         Some(error) => format!("The run was abandoned. Its last error: {error}"),
         None => "The run was abandoned.".into(),
     };
     let abandoned = Event::new(EventKind::Abandoned, run.as_ref().and_then(|run| run.step()), Some(&text));
-    saga::append(work, lane, &[abandoned], None)?;
-    saga::end(work, number, run.and_then(|run| run.history.plan.keep)).map(|()| true)
+    history::append(work, lane, &[abandoned], None)?;
+    history::end(work, number, run.and_then(|run| run.history.plan.keep)).map(|()| true)
 }
 
 fn end_wait(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
@@ -150,7 +152,7 @@ fn end_wait(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
 pub(crate) struct RecordStep {
     /// The number of the run's lane.
     pub(crate) lane: u64,
-    /// [`SagaRun::rows`](crate::model::saga::SagaRun::rows) when the attempt began.
+    /// [`SagaRun::rows`](crate::saga::SagaRun::rows) when the attempt began.
     pub(crate) rows: u64,
     pub(crate) events: Vec<Event>,
     /// With these events, nothing is left to run or to undo.
@@ -174,8 +176,8 @@ impl Verb for RecordStep {
         if ends {
             events.push(Event::new(EventKind::Ended, None, None));
         }
-        saga::append(work, lane, &events, None)?;
-        if ends { saga::end(work, self.lane, self.keep) } else { saga::retain(work, self.lane, 1) }
+        history::append(work, lane, &events, None)?;
+        if ends { history::end(work, self.lane, self.keep) } else { history::retain(work, self.lane, 1) }
     }
 
     fn prefetch(&self, _: &Context, reads: &mut ReadSet) {

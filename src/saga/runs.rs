@@ -5,15 +5,16 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use serde::Deserialize;
 
-use super::{Page, View, Viewpoint};
+use super::history;
 use crate::base::{Result, sort};
 use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::record::float;
-use crate::model::saga::{RunState, SagaRun};
 use crate::model::{Lane, ReadyEntry, Run};
 use crate::rules::failures::{self, Kept};
-use crate::rules::{by_key, lane, saga};
+use crate::rules::{by_key, lane};
+use crate::runtime::view::{Page, View, Viewpoint};
+use crate::saga::{RunState, SagaRun};
 use crate::store::{Key, Range, Source, StoreName};
 use crate::work::{VerbResult, Work, for_all};
 
@@ -46,7 +47,7 @@ fn runs(
     filter: &RunFilter,
     position: Option<&[f64]>,
 ) -> VerbResult<Page<SagaRun>> {
-    let service = saga::service_of(work, name)?;
+    let service = history::service_of(work, name)?;
     let Page { rows: numbers, next } = match (&filter.id, filter.state) {
         (Some(id), _) => {
             let lane = lane::find(&Lane::of_run(service, id), work)?;
@@ -60,7 +61,7 @@ fn runs(
     let mut rows = Vec::new();
     for_all(lanes.iter(), &mut |lane| {
         let skip = lane.side(ROLE).and_then(|side| work.context.skips.holding_up(lane.id_of(ROLE), side));
-        let run = saga::read(work, lane)?.filter(|run| filter.state.is_none_or(|state| run.state == state));
+        let run = history::read(work, lane)?.filter(|run| filter.state.is_none_or(|state| run.state == state));
         rows.extend(run.map(|run| SagaRun { failure: skip.map(|skip| skip.reason).or(run.failure), ..run }));
         Ok(())
     })?;

@@ -1,15 +1,16 @@
-//! Reads and extends the lane of a saga's run, and deletes it when its time is up. [`crate::model::saga`] has the rule.
+//! Reads and extends the lane of a run.
 
+use std::any::Any;
 use std::rc::Rc;
 
-use crate::base::Error;
 use crate::model::lane::ROLE;
 use crate::model::message::{self, ABOVE_ALL_ROWS};
-use crate::model::saga::{DAMAGED, Event, KEEP, Plan, RunHistory, RunState, SagaRun, result_subject};
 use crate::model::{Class, Conversation, Due, Number, Run, due};
 use crate::rules::consume::Consume;
 use crate::rules::run_reader::copy_row;
 use crate::rules::{arrival, lane};
+use crate::saga::rule::{DAMAGED, KEEP};
+use crate::saga::{Event, Plan, RunHistory, RunState, SagaRun};
 use crate::store::StoreName;
 use crate::work::{VerbResult, Work, for_all};
 
@@ -33,7 +34,7 @@ pub(crate) fn read(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Optio
 
 /// [`read`] for a reader. The records stay cached, and the flush adds those of the next events, so a run that goes on in
 /// this context reads nothing. A step may change its input and results, so it gets copies.
-pub(crate) fn receive(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Option<SagaRun>> {
+pub(super) fn receive(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Option<Rc<dyn Any>>> {
     let cached = work.context.runs.whole(lane.id_of(ROLE), lane.require_side(ROLE)?.next_expected);
     let records = if let Some(cached) = cached { cached } else { records(work, lane)? };
     work.context.runs.put(&records);
@@ -43,7 +44,7 @@ pub(crate) fn receive(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Op
             event.body.value = event.body.value.value().copy()?.into();
         }
     }
-    Ok(run)
+    Ok(run.map(|run| -> Rc<dyn Any> { Rc::new(run) }))
 }
 
 fn assemble(work: &mut Work<'_>, lane: &Conversation, records: &[Rc<Run>]) -> VerbResult<Option<SagaRun>> {
@@ -108,21 +109,7 @@ pub(crate) fn end(work: &mut Work<'_>, number: u64, keep: Option<f64>) -> VerbRe
     let closes = (work.now + keep.unwrap_or(KEEP), work.claim(Number::Stamp, 1)?);
     work.put_due(&Due::closes(number, closes), due::lifetime_record(number));
     lane.closes = Some(closes);
-    announce_result(work, &lane)?;
+    lane::announce_result(work, &lane)?;
     work.save(lane);
     Ok(())
-}
-
-/// Wakes the calls that wait until a run has ended or is stuck.
-pub(crate) fn announce_result(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<()> {
-    let id = id_of(lane).ok_or_else(|| Error::internal("a run is the lane of its id"))?;
-    work.changes.notification.subjects.add(&result_subject(id));
-    Ok(())
-}
-
-/// Deletes a run with its history.
-pub(crate) fn remove(work: &mut Work<'_>, lane: Box<Conversation>) -> VerbResult<()> {
-    let side = lane.require_side(ROLE)?;
-    work.count(side.service, |counters| counters.kept = counters.kept.saturating_sub(side.kept))?;
-    lane::remove(work, lane)
 }

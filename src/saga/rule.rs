@@ -1,9 +1,5 @@
-//! Sagas: the history of a run, and [what follows from it](RunHistory::next).
-//!
-//! A saga is a queue with retention, and a run is the lane of its id there. Each row is an [`Event`]. The last one stays
-//! unread until the run has ended, so a reader that receives it takes the next step, and its retry state is that step's.
+//! The history of a run, and [what follows from it](RunHistory::next). This is pure: it reads and writes nothing.
 
-mod event;
 #[cfg(test)]
 mod tests;
 
@@ -11,7 +7,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::event::{Event, EventKind};
+use super::event::{Event, EventKind};
 use crate::base::{Error, Instant, Result};
 use crate::model::definitions::check_name;
 use crate::model::time_units::{check_duration, check_instant};
@@ -221,11 +217,6 @@ impl SagaRun {
         let end = self.history.events.last().filter(|last| last.kind == EventKind::Abandoned);
         self.failure.as_ref().or(end.or(self.history.cause()).and_then(|event| event.error.as_ref()))
     }
-}
-
-/// The subject of the notification that a run has ended or is stuck. The package's `features/saga/results.ts` knows it too.
-pub(crate) fn result_subject(id: &str) -> Rc<str> {
-    format!("result:{id}").into()
 }
 
 /// The subject of the notification that a run was cancelled.

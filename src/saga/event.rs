@@ -7,7 +7,7 @@ use num_traits::ToPrimitive;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::{Plan, PlannedStep, RunHistory};
+use super::rule::{Plan, PlannedStep, RunHistory};
 use crate::base::{Body, Instant, Value};
 use crate::model::expiry::NEVER;
 use crate::model::message::{Row, header_object};
