@@ -52,16 +52,17 @@ mod broker;
 #[cfg_attr(doc, doc(hidden))]
 pub mod client;
 mod context;
+#[cfg(feature = "engine")]
+pub mod engine;
 mod features;
 mod model;
-#[cfg(target_arch = "wasm32")]
 mod outbox;
 mod rules;
 mod runtime;
 mod saga;
 mod store;
 mod verbs;
-// Code depends on the target only here and in the `mod.rs` of `base`, `base::body`, `store` and `client`.
+// Code depends on the target only here and in the `mod.rs` of `base`, `base::body`, `store`, `outbox` and `client`.
 #[cfg(all(target_arch = "wasm32", feature = "npm"))]
 mod wasm;
 #[cfg(target_arch = "wasm32")]
@@ -94,72 +95,4 @@ pub mod store_prelude {
     pub use crate::client::{DelayedDelivery, DelayedMessage, DelayedStore, TransactionMode};
     #[doc(no_inline)]
     pub use crate::prelude::*;
-}
-
-/// The untyped layer below [`Client`], for the tests of this crate. It may change in any release.
-#[cfg(feature = "engine")]
-pub mod engine {
-    #[cfg(all(target_arch = "wasm32", feature = "npm"))]
-    pub use crate::wasm::{RawBroker, RawTransaction};
-    #[cfg(target_arch = "wasm32")]
-    pub use crate::web::browser_broker::BrowserBroker;
-    pub use crate::{
-        base::circuit_breaker::BreakerState,
-        base::{body, clock, error, ids},
-        broker::deliver::MAX_INBOUND_CONVERSATIONS,
-        broker::test_verbs::SendOptions,
-        broker::transmit::Transmitted,
-        broker::{Broker, LOCK_TIMEOUT},
-        context::host::Host,
-        context::locks::{Guard, Locks, Sharing},
-        features::audit::audit,
-        features::views::endpoints::{Endpoint, EndpointFilter},
-        features::views::groups::{ConversationGroup, HeldBy},
-        features::views::outcomes::OutcomeChanges,
-        features::views::pending_changes::PendingChanges,
-        features::views::queues::QueueInfo,
-        features::views::stats::{BrokerStats, Gauges},
-        features::views::transmission::TransmissionRow,
-        model::archive::DropCause,
-        model::delayed::Delay,
-        model::delayed::settings::DelayedSettings,
-        model::delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode},
-        model::dependency::Dependency,
-        model::failure::{FailedCall, Failure, FailureKind, Finally, Next, Recoverability, Recovered, Thrown},
-        model::history::{Assessment, History, Outage, Pause, Precedents, Report},
-        model::message::OutgoingMessage,
-        model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, Resumed, RoleKind, Subjects},
-        model::outcome::{MessageOutcome, OutcomeState},
-        model::pending::{Awaited, Obstacles, PendingFilter, PendingMessage, PendingState},
-        model::reason::Reason,
-        model::relay::{Receipt, RelayCheckpoint},
-        model::row_filter::RowFilter,
-        model::rows::{Message, Rows},
-        model::stats::Counts,
-        model::transmission::envelope::{Acknowledgement, MessageEnvelope},
-        model::transmission::inbound::{GivenBody, GivenEnvelope},
-        model::transmission::transport::{Refusal, Reply, SendResult, Sending, Transport},
-        model::{conversation, definitions, message},
-        runtime::batch::Cancelled,
-        runtime::core::Listener,
-        runtime::poller::IDLE as POLLER_IDLE,
-        runtime::transaction::Transaction,
-        runtime::view::{Extent, Page},
-        saga::RunState,
-        saga::test_driver::{StepCall, StepError, TestRun, TestSaga},
-        verbs::begin_dialog::{BeginDialog, ConversationInfo},
-        verbs::deliver::delivery::{DeliverContext, Delivery},
-        verbs::end_conversation::{EndError, EndOptions, EndResult},
-        verbs::enqueue::{DEDUPE_WINDOW, EnqueueOptions},
-        verbs::move_conversation::Destination,
-        verbs::receive::ReceiveOptions,
-        verbs::redrive::FailedFilter,
-        verbs::relay::{Relayed, StagedRecord},
-        verbs::timer::TimerOptions,
-    };
-
-    /// The storage port and its adapters.
-    pub mod store {
-        pub use crate::store::*;
-    }
 }

@@ -22,12 +22,13 @@ const LAYERS: [&str; 15] = [
     "outbox",
     "client",
     "wasm",
+    "engine",
 ];
 
 /// Files that may add methods to a type that their layer does not define. Such a method lets a lower layer call a
 /// higher one without an import, so each file needs a reason.
 const FOREIGN_IMPLS: [(&str, &str); 4] = [
-    ("broker/test_verbs.rs", "as `broker/verbs.rs`"),
+    ("engine/verbs.rs", "as `broker/verbs.rs`"),
     ("broker/verbs.rs", "the public verbs are written once, for `Broker` and for `runtime::Transaction`"),
     ("wasm/verbs.rs", "its macro implements two types of its own layer, which this test cannot see"),
     ("wasm/views.rs", "as `wasm/verbs.rs`"),

@@ -8,12 +8,7 @@ pub(crate) mod deliver;
 mod lifecycle;
 mod outcomes;
 mod pending;
-mod relay;
 mod signals;
-#[cfg(feature = "engine")]
-mod test_calls;
-#[cfg(feature = "engine")]
-pub(crate) mod test_verbs;
 pub(crate) mod transmit;
 mod verbs;
 mod views;
@@ -55,7 +50,7 @@ pub const LOCK_TIMEOUT: f64 = 5_000.0;
 pub struct Broker {
     pub(crate) core: Rc<Core>,
     lock_timeout: f64,
-    max_inbound: u64,
+    pub(crate) max_inbound: u64,
     pub(crate) size_limit: SizeLimit,
     pub(crate) staged: Rc<Staged>,
     tally: Rc<Tally>,

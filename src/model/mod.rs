@@ -6,7 +6,7 @@
 //! one record ([`conversation`]). Commits maintain an index of pending work ([`ready_index`]) and all counters
 //! ([`queue`]), so that reads need not scan.
 //!
-//! Every commit must keep these invariants, which `features::audit` checks:
+//! Every commit must keep these invariants, which `engine::audit` checks:
 //! - Every ready-index entry has work to do. Every endpoint with messages to receive has an entry, unless it is waiting
 //!   for a retry, blocked or on hold.
 //! - Exactly one lookup names a lane, and one more if its message has failed. A lane has one endpoint, and holds at least

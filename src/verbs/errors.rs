@@ -110,7 +110,7 @@ pub(super) fn cannot_retain(queue: &str) -> Error {
     about_queue(ErrorCode::QueueDisabled, text, queue).numbered(9618).with("retention", true).by(Means::SwitchQueueOn)
 }
 
-pub(super) fn altered_since_validation(queue: &str) -> Error {
+pub(crate) fn altered_since_validation(queue: &str) -> Error {
     let text = format!(
         "What the queue \"{queue}\" takes was altered while this was on its way, so nobody has looked at it as that. Enqueue it again."
     );

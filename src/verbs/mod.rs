@@ -30,8 +30,6 @@ pub(crate) mod receive_batch;
 pub(crate) mod receive_next;
 mod receive_selection;
 pub(crate) mod redrive;
-pub(crate) mod relay;
-mod relay_failures;
 pub(crate) mod retained_read;
 pub(crate) mod send;
 pub(crate) mod timer;

@@ -228,7 +228,7 @@ fn check_local(work: &mut Work<'_>, conversation: &Conversation, role: Role) -> 
     work.reject(Error::invalid_argument("timeToLive", &problem).with("handle", &*conversation.handle(role)))
 }
 
-pub(super) fn row(now: Instant, message_type: Rc<str>, message: &OutgoingMessage) -> Row {
+pub(crate) fn row(now: Instant, message_type: Rc<str>, message: &OutgoingMessage) -> Row {
     Row {
         message_type,
         id: message.id,

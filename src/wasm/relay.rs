@@ -16,8 +16,8 @@ use crate::base::{Body, Error, ErrorCode, Part, Value};
 use crate::model::Thrown;
 use crate::model::record::float;
 use crate::outbox::record::{self, Record, Stored};
+use crate::outbox::verb::{Origin, Relay, Relayed, commit_relay};
 use crate::outbox::{Prepare, Prepared, Source};
-use crate::verbs::relay::{Origin, Relay, Relayed};
 use crate::web::convert::{Opaque, read, write};
 
 /// The package's `prepare`: see `PreparedBodies` in `pkg/src/wasm/raw.ts`.
@@ -105,7 +105,7 @@ impl RawBroker {
             let (source, revision) = (source.into(), revision.to_u64().unwrap_or_default());
             let batch =
                 Relay { source, revision, records: staged, polled_at: 0.0, validated_by, origin: Origin::Fetch };
-            let (Relayed::Stale(last) | Relayed::Committed(last)) = relay.broker.commit_relay(batch).await?.relayed;
+            let (Relayed::Stale(last) | Relayed::Committed(last)) = commit_relay(&relay.broker, batch).await?.relayed;
             let ids = Opaque(output::ids(last.receipts.iter().map(|receipt| receipt.id)));
             write(&RawRelayed { revision: float(last.revision), ids })
         })

@@ -10,7 +10,7 @@ use crate::client::remote::validation::validate;
 use crate::model::{Catalog, Delay, OutgoingMessage, Thrown, Verdict};
 use crate::outbox::Prepared;
 use crate::outbox::record::{self, CANCEL, PLAIN, Record, SEND, WITH_AFTER, cancel_time, staging_time};
-use crate::verbs::relay::Step;
+use crate::outbox::verb::Step;
 use crate::verbs::{Enqueue, EnqueueOptions, Send};
 use crate::web::convert::Opaque;
 

@@ -242,7 +242,7 @@ impl Enqueue {
         self.options.delay.filter(|delay| self.from_relay.staged_at.is_some() || !delay.is_over(work.now))
     }
 
-    pub(super) fn message(&self, id: Uuid) -> MessageRef {
+    pub(crate) fn message(&self, id: Uuid) -> MessageRef {
         MessageRef { queue: Rc::clone(&self.queue), key: self.options.key.clone(), id }
     }
 
@@ -251,7 +251,7 @@ impl Enqueue {
         Some(DedupeKey { queue, id: Rc::clone(id) })
     }
 
-    pub(super) fn priority(&self) -> u32 {
+    pub(crate) fn priority(&self) -> u32 {
         num_traits::ToPrimitive::to_u32(&self.options.priority).unwrap_or(5)
     }
 
@@ -261,7 +261,7 @@ impl Enqueue {
     }
 
     /// The lane key of a message that arrives by itself.
-    pub(super) fn lane_key(&self, message: &OutgoingMessage) -> LaneKey {
+    pub(crate) fn lane_key(&self, message: &OutgoingMessage) -> LaneKey {
         if self.options.ordered { self.key() } else { LaneKey::Number(slot_of(message) % UNORDERED_LANES) }
     }
 

@@ -6,12 +6,15 @@
 //! that was taken before, and a relay that was killed, frozen or overtaken is refused and gets the current checkpoint.
 
 mod cancelled;
+mod failures;
 mod send;
 
 use std::rc::Rc;
 
 use self::cancelled::Cancelled;
-use crate::base::{Error, ErrorCode, Instant};
+use self::failures::{Cause, dead_letter, fail, is_refusal};
+use crate::base::{Error, ErrorCode, Instant, Result};
+use crate::broker::Broker;
 use crate::context::Context;
 use crate::model::dependency::Node;
 use crate::model::relay::{Receipt, RelayCheckpoint, SourceRecord};
@@ -24,9 +27,8 @@ use crate::rules::dependencies::{cancellations, link};
 use crate::rules::{by_key, finish, placeholder, removal};
 use crate::store::{Change, StoreName};
 use crate::verbs::pending::{Scope, cancel};
-use crate::verbs::relay_failures::{Cause, dead_letter, fail, is_refusal};
 use crate::verbs::{Enqueue, EnqueueOptions, errors};
-use crate::work::{Interrupt, Needs, Purpose, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work, for_all};
+use crate::work::{Interrupt, Needs, Purpose, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work, for_all, typed};
 
 /// From this many keys of one queue on, their lookups are read by ranges.
 const MANY_KEYS: usize = 8;
@@ -49,7 +51,7 @@ pub struct StagedRecord {
     pub problem: Option<Thrown>,
 }
 
-/// The result of [`Broker::relay`](crate::broker::Broker::relay). In both cases the relay deletes the checkpoint's
+/// The result of [`commit_relay`]. In both cases the relay deletes the checkpoint's
 /// records before it reads again.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Relayed {
@@ -404,4 +406,33 @@ impl StagedRecord {
             && is_simple(next)
             && catalog.queues.get(&self.queue).is_some_and(has_no_limit)
     }
+}
+
+/// Enqueues a batch from the staging store named `source`, and stores its checkpoint in the same commit.
+///
+/// Each record enters its queue exactly once and in order, with any number of relays, if each repeats these steps.
+/// A relay starts with the default [`RelayCheckpoint`].
+///
+/// 1. Durably delete the records that the checkpoint has receipts for.
+/// 2. Read the oldest records.
+/// 3. Call this with the checkpoint's `revision`, and keep the checkpoint that it returns.
+///
+/// A record that can't be enqueued fails. If the answer leaves a queue, the relay must also leave its later records, and
+/// those whose `after` names it.
+/// A batch blocks the page while it is written, so give it about a hundred keys at most.
+///
+/// # Errors
+/// Storage errors, after which the relay repeats the steps.
+pub(crate) async fn commit_relay(broker: &Broker, mut relay: Relay) -> Result<RelayAnswer> {
+    // A record whose delay is over enters its queue directly. It must not overtake delayed messages that are due.
+    let now = broker.core.host.clock.now();
+    relay.polled_at = now;
+    if relay
+        .records
+        .iter()
+        .any(|Staged { record, .. }| record.options.delay.is_some_and(|by| by.due(record.staged_at) <= now))
+    {
+        broker.poll_due().await?;
+    }
+    typed(broker.commit(Rc::new(relay), None).await?)
 }

@@ -10,8 +10,8 @@ use crate::base::ids::{is_id, text};
 use crate::base::{Body, Error, ErrorCode, Instant, Result, Value};
 use crate::model::transmission::inbound::is_reserved_header;
 use crate::model::{DEFAULT, Delay, Dependency, OutgoingMessage, Thrown};
+use crate::outbox::verb::{Staged, StagedRecord, Step};
 use crate::verbs::EnqueueOptions;
-use crate::verbs::relay::{Staged, StagedRecord, Step};
 
 /// The name of the channel that wakes relays, and of the global with the last staging time.
 pub(super) const CHANNEL: &str = "pocket-broker:staged";

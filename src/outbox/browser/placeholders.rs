@@ -10,7 +10,7 @@ use crate::base::{Body, Error, ErrorCode, Result, Value};
 use crate::model::record::optional;
 use crate::model::relay::Receipt;
 use crate::model::{MessageRef, Thrown};
-use crate::verbs::relay::{Staged, Step};
+use crate::outbox::verb::{Staged, Step};
 
 /// The packing of a placeholder's body, which `pkg/src/client/placeholders.ts` reads.
 const PLACEHOLDER: u32 = 3;

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
+use super::failures::{Cause, fail_send};
 use super::{Relay, StagedRecord, Stays};
 use crate::base::ErrorCode;
 use crate::model::Thrown;
-use crate::verbs::relay_failures::{Cause, fail_send};
 use crate::verbs::{Enqueue, Send, errors};
 use crate::work::{Interrupt, Verb, VerbResult, Work};
 

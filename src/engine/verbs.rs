@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::Broker;
 use crate::base::{Body, Result};
+use crate::broker::Broker;
 use crate::features::views::pending::{ListPending, PendingQuery};
 use crate::features::views::queues::Count;
 use crate::features::views::{Extent, Page};

@@ -19,9 +19,9 @@ use crate::base::{Body, Error, ErrorCode, Instant, Result};
 use crate::model::record::float;
 use crate::model::relay::{Receipt, RelayCheckpoint};
 use crate::model::{MessageRef, Thrown, message};
+use crate::outbox::verb::{self as verb, Origin, Relayed, Staged, Step, commit_relay};
 use crate::runtime::staged::Blocked;
 use crate::store::read_failure;
-use crate::verbs::relay::{self as verb, Origin, Relayed, Staged, Step};
 
 /// Batches start small, because the size of the bodies is unknown until they are read.
 const FIRST_BATCH: u32 = 16;
@@ -311,7 +311,7 @@ impl Pass<'_> {
         let origin = if self.source.relays.get().is_some() { Origin::Asked } else { Origin::Remembered };
         let source = Rc::clone(&self.source.name);
         let batch = verb::Relay { source, revision, records, polled_at: 0.0, validated_by, origin };
-        let answer = self.relay.broker.commit_relay(batch).await.map_err(|error| match error.code() {
+        let answer = commit_relay(&self.relay.broker, batch).await.map_err(|error| match error.code() {
             // Another context has changed the definitions.
             ErrorCode::Conflict => Stop::Outdated,
             _ => Stop::Failed(error),

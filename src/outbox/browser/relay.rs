@@ -20,8 +20,8 @@ use super::source::Source;
 use super::wakes::{Channel, Observer, announce_source};
 use crate::base::browser::spawn;
 use crate::base::{Body, Error, Result};
+use crate::outbox::verb::Staged;
 use crate::runtime::staged::{Blocked, CatchUp};
-use crate::verbs::relay::Staged;
 use crate::web::lifecycle::Lifecycle;
 use crate::web::registry::Member;
 

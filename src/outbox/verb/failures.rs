@@ -6,10 +6,10 @@ use crate::base::ids::text;
 use crate::base::{Error, ErrorCode};
 use crate::model::dependency::Node;
 use crate::model::{FailedAt, OutgoingMessage, Reason, Thrown};
+use crate::outbox::verb::Stays;
 use crate::rules::dependencies::link;
 use crate::rules::error_queue;
 use crate::verbs::Enqueue;
-use crate::verbs::relay::Stays;
 use crate::verbs::send::row;
 use crate::work::{Interrupt, VerbResult, Work};
 

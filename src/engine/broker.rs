@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use super::Broker;
 use crate::base::{Error, ErrorCode, Instant, Result};
+use crate::broker::Broker;
 use crate::features::views::delayed::{CountDelayed, NextDelayed};
 use crate::features::views::failed::SelectFailed;
 use crate::features::views::groups::{ConversationGroup, Groups};
@@ -11,6 +11,7 @@ use crate::features::views::queues::{QueueInfo, Queues};
 use crate::features::views::select::Select;
 use crate::features::views::{Extent, Page};
 use crate::model::{MessageOutcome, PendingFilter, QueueOptions, RowFilter, RowQuery, Rows, ServiceChange};
+use crate::outbox::verb::{Origin, Relay, Relayed, Staged, StagedRecord, Step, commit_relay};
 use crate::rules::resume::Resume;
 use crate::runtime::call::Execute;
 use crate::runtime::view::Query;
@@ -18,7 +19,6 @@ use crate::runtime::wait_for::wait_for;
 use crate::verbs::FailedFilter;
 use crate::verbs::alter::{AlterQueue, AlterService};
 use crate::verbs::receive::check_timeout;
-use crate::verbs::relay::{Origin, Relay, Relayed, Staged, StagedRecord, Step};
 use crate::work::{Ran, Then, Wait, typed};
 
 impl Broker {
@@ -89,7 +89,7 @@ impl Broker {
             validated_by: None,
             origin: Origin::Asked,
         };
-        Ok(self.commit_relay(relay).await?.relayed)
+        Ok(commit_relay(self, relay).await?.relayed)
     }
 
     /// Ends the waits of messages that handlers have postponed, except those that a server asked for. A message
