@@ -52,6 +52,7 @@ mod broker;
 #[cfg_attr(doc, doc(hidden))]
 pub mod client;
 mod context;
+mod custom_store;
 #[cfg(feature = "engine")]
 pub mod engine;
 mod features;

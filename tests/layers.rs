@@ -19,6 +19,7 @@ const LAYERS: [&str; 15] = [
     "activation",
     "web",
     "saga",
+    "custom_store",
     "outbox",
     "client",
     "wasm",

@@ -15,27 +15,23 @@
 //! - An undecodable message in the transmission queue fires `transmission-failed`. Its conversation waits until it
 //!   decodes, or is ended with `cleanup: true`.
 
+use std::rc::Rc;
+
 use super::Broker;
 use crate::base::{Result, Value};
 use crate::context::host::Host;
-use crate::features::custom_store::api::initialize_store;
 use crate::rules::definitions::load::check_codec;
 use crate::runtime::core::Core;
+use crate::runtime::subjects::DelayedBackend;
 
 impl Broker {
-    /// Opens the broker of a database. An empty database gets its instance id and the built-in definitions.
-    ///
-    /// # Errors
-    /// Storage errors; `StorageCorrupt`.
-    #[cfg(any(feature = "engine", not(target_arch = "wasm32")))]
-    pub async fn open(host: Host) -> Result<Self> {
-        Self::open_with_codec(host, Value::undefined()).await
-    }
-
-    /// As [`Broker::open`]. A new database stores `codec`, and an existing one refuses another.
-    pub async fn open_with_codec(host: Host, codec: Value) -> Result<Self> {
+    /// Opens the broker of a database. A new one stores `codec`, and an existing one refuses another. A host with a custom
+    /// store needs its `backend`.
+    pub(crate) async fn open_with(host: Host, codec: Value, backend: Option<Rc<dyn DelayedBackend>>) -> Result<Self> {
         let (core, due) = Core::open(host, codec).await?;
-        initialize_store(&core).await?;
+        if let Some(backend) = backend {
+            core.delayed_backend.get_or_init(|| backend).initialize(&core).await?;
+        }
         core.start(due);
         Ok(Self::on(core))
     }

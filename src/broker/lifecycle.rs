@@ -4,7 +4,6 @@
 //! Suspending releases them and closes the gate in front of the store and the locks. New requests wait at the gate.
 
 use super::Broker;
-use crate::features::custom_store::leader::keep_polling_store;
 use crate::features::transmitter::keep_transmitting;
 use crate::model::Loss;
 
@@ -22,7 +21,9 @@ impl Broker {
         core.locks.release_all();
         core.host.store.let_go();
         core.poller.wake.notify();
-        core.store_poller.close();
+        for tasks in self.core.background() {
+            tasks.stop();
+        }
         core.transmission.close();
     }
 
@@ -37,8 +38,10 @@ impl Broker {
         // Due work may have changed meanwhile, or the database may have been replaced. A poll finds out both.
         core.poll_by(core.host.clock.now());
         core.keep_polling();
-        core.wake_store_poller_eagerly();
-        keep_polling_store(core);
+        for tasks in core.background() {
+            tasks.wake(true);
+            tasks.start(core);
+        }
         core.transmit_by();
         keep_transmitting(core);
         core.ask_for_roles();
@@ -57,7 +60,9 @@ impl Broker {
         // Poll even if nothing is known to be due: a tab may have died between its commit and its notification.
         self.core.poll_by(self.core.host.clock.now());
         self.core.poller.wake.notify();
-        self.core.wake_store_poller_eagerly();
+        for tasks in self.core.background() {
+            tasks.wake(true);
+        }
         self.core.transmit_by();
         self.core.ask_for_roles();
         self.core.offer_roles();

@@ -10,7 +10,7 @@ mod outcomes;
 mod pending;
 mod signals;
 pub(crate) mod transmit;
-mod verbs;
+pub(crate) mod verbs;
 mod views;
 
 use std::any::Any;
@@ -22,8 +22,6 @@ use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Error, Result};
 use crate::broker::deliver::MAX_INBOUND_CONVERSATIONS;
-use crate::features::custom_store::leader::keep_polling_store;
-use crate::features::custom_store::poller::poll_store;
 use crate::features::transmitter::keep_transmitting;
 use crate::model::{Definitions, Tally, Validation};
 use crate::rules::archive::PurgeArchive;
@@ -76,7 +74,9 @@ impl Broker {
     fn on(core: Rc<Core>) -> Self {
         core.brokers.set(core.brokers.get() + 1);
         core.keep_polling();
-        keep_polling_store(&core);
+        for tasks in core.background() {
+            tasks.start(&core);
+        }
         keep_transmitting(&core);
         Self {
             tally: core.new_tally(),
@@ -190,9 +190,14 @@ impl Broker {
         if let Some(problem) = problem {
             return Err(problem);
         }
-        let round = poll_store(&self.core, true).await;
-        moved += round.moved + self.transmit_due().await;
-        round.problem.map_or(Ok(moved), Err)
+        let mut problem = None;
+        for tasks in self.core.background() {
+            let (more, failure) = tasks.poll(&self.core).await;
+            moved += more;
+            problem = problem.or(failure);
+        }
+        moved += self.transmit_due().await;
+        problem.map_or(Ok(moved), Err)
     }
 
     /// Processes what is due in this database. Returns how many messages that produced, and what stopped it early.
@@ -233,7 +238,9 @@ impl Broker {
         }
         self.remove_routes();
         if !self.core.is_open() {
-            self.core.store_poller.close();
+            for tasks in self.core.background() {
+                tasks.stop();
+            }
             self.core.unrouted.closing.notify();
             self.core.locks.takeovers.clear();
         }
@@ -248,8 +255,10 @@ impl Broker {
         self.core.locks.wake();
         self.core.wake.notify_all();
         self.core.idle().await;
-        if !self.core.is_open() {
-            self.core.store_poller.calls.ended(&self.core.host).await;
+        if !self.core.is_open()
+            && let Some(backend) = self.core.delayed_backend.get()
+        {
+            backend.finish(&self.core).await;
         }
         self.core.leases_given_back().await;
     }

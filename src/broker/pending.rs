@@ -7,8 +7,6 @@ use uuid::Uuid;
 use super::Broker;
 use crate::base::{Body, Decoded, Error, ErrorCode, Instant, Result};
 use crate::context::locks::Sharing;
-use crate::features::custom_store::pending::list_pending;
-use crate::features::custom_store::views::list_for;
 use crate::features::views::pending::{ListPending, PendingQuery};
 use crate::features::views::pending_changes::{PendingChanges, PendingSince, locked};
 use crate::features::views::pending_count::CountPending;
@@ -63,7 +61,7 @@ impl Broker {
         filter.check()?;
         self.check_open()?;
         let query = PendingQuery {
-            listed: list_pending(Viewpoint::committed(&self.core), queue, state).await?,
+            listed: Viewpoint::committed(&self.core).delayed_outside(queue, state, true).await?,
             ..PendingQuery::new(queue, filter, state)
         };
         let mut since = since.to_vec();
@@ -163,7 +161,7 @@ impl Broker {
         state: Option<PendingState>,
         action: Action,
     ) -> Result<u64> {
-        let listed = list_for(Viewpoint::committed(&self.core), queue).await?;
+        let listed = Viewpoint::committed(&self.core).delayed_outside(queue, state, false).await?;
         let listed = listed.iter().map(PendingMessage::of_delayed).filter(|message| filter.has(message));
         let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect();
         match &filter.message_id {

@@ -38,7 +38,9 @@ impl Broker {
         self.core.gate.unlock();
         self.core.locks.takeovers.clear();
         self.core.poller.wake.notify();
-        self.core.store_poller.close();
+        for tasks in self.core.background() {
+            tasks.stop();
+        }
         self.core.transmission.close();
         self.core.unrouted.closing.notify();
     }

@@ -2,40 +2,29 @@
 //!
 //! A broker's `call` commits at once; a transaction's checks the verb and keeps it for the commit.
 
+use std::rc::Rc;
+
 use super::Broker;
 use crate::base::{Instant, Result};
-use crate::features::custom_store::api::{cancel_in_store, recall};
 use crate::features::previews;
 use crate::features::views::select::Select;
 use crate::features::views::{Extent, Page};
 use crate::model::{PendingFilter, PendingState, RowFilter, Rows};
-use crate::runtime::call::Execute;
+use crate::runtime::call::{Execute, calling};
 use crate::runtime::transaction::Transaction;
 use crate::runtime::view::Query;
 use crate::verbs::pending::Action;
 use crate::verbs::{Cancel, Reschedule};
 
-macro_rules! shared_verbs {
-    ($owner:ident) => {
-        impl $owner {
-            /// Moves a delayed message to the time `to`. Returns false if the message is no longer waiting.
-            /// A transaction's commit fails with `Conflict` if the message has gone since this call.
-            ///
-            /// # Errors
-            /// `InvalidArgument`, `TimerBeyondLifetime`; storage errors.
-            pub async fn reschedule(&self, id: &str, to: Instant) -> Result<bool> {
-                if self.call(Reschedule { id: id.into(), to }).await? {
-                    return Ok(true);
-                }
-                let Some(recall) = recall(&self.core, id, to).await? else { return Ok(false) };
-                self.call(recall).await
-            }
-        }
-    };
+/// Moves a delayed message to the time `to`. Returns false if the message is no longer waiting.
+/// A transaction's commit fails with `Conflict` if the message has gone since this call.
+pub(crate) async fn reschedule(scope: &dyn Execute, id: &str, to: Instant) -> Result<bool> {
+    let is_found: bool = calling(scope.execute(Rc::new(Reschedule { id: id.into(), to }), None)).await?;
+    match scope.core().delayed_backend.get() {
+        Some(backend) if !is_found => backend.reschedule(scope, id, to).await,
+        _ => Ok(is_found),
+    }
 }
-
-shared_verbs!(Broker);
-shared_verbs!(Transaction);
 
 impl Broker {
     /// Cancels a delayed message. True: it will not be delivered. False: it is no longer waiting, or never was.
@@ -43,7 +32,11 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`; storage errors.
     pub async fn cancel(&self, id: &str) -> Result<bool> {
-        Ok(self.call(Cancel { id: id.into() }).await? || cancel_in_store(&self.core, id).await?)
+        let is_found = self.call(Cancel { id: id.into() }).await?;
+        match self.core.delayed_backend.get() {
+            Some(backend) if !is_found => backend.cancel(&self.core, id).await,
+            _ => Ok(is_found),
+        }
     }
 }
 

@@ -21,6 +21,7 @@ use super::testing::TestClock;
 use super::time::millis;
 use crate::base::Error;
 use crate::broker::LOCK_TIMEOUT;
+use crate::custom_store;
 use crate::model::ERROR_QUEUE;
 use crate::store::Durability;
 
@@ -84,7 +85,7 @@ impl ClientBuilder {
 
     /// Keeps delayed messages in a store of your own, instead of the broker's database.
     pub fn delayed_store(mut self, store: impl DelayedStore) -> Self {
-        self.settings.delayed_store = Some(Rc::new(Adapter(Rc::new(store))));
+        self.settings.delayed_store = Some((Rc::new(Adapter(Rc::new(store))), custom_store::backend));
         self
     }
 

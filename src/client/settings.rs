@@ -3,7 +3,8 @@
 use std::rc::Rc;
 
 use crate::base::{Clock, Timer};
-use crate::model::{DelayedMessageStore, DelayedSettings};
+use crate::model::DelayedSettings;
+use crate::runtime::subjects::CustomStore;
 use crate::store::Durability;
 
 #[derive(Clone, Default)]
@@ -15,7 +16,7 @@ pub(super) struct Settings {
     pub(super) durability: Durability,
     pub(super) lock_timeout: f64,
     pub(super) delayed: DelayedSettings,
-    pub(super) delayed_store: Option<Rc<dyn DelayedMessageStore>>,
+    pub(super) delayed_store: Option<CustomStore>,
     /// `None`: real time.
     pub(super) clock: Option<(Rc<dyn Clock>, Rc<dyn Timer>)>,
 }

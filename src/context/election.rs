@@ -15,6 +15,8 @@ pub(crate) struct Election {
     pub(crate) lock: Rc<str>,
     pub(crate) term: RefCell<Option<Term>>,
     pub(crate) is_waiting: Cell<bool>,
+    /// Such a role has no lease, and is handed over at once.
+    pub(crate) is_never_idle: bool,
     /// The role is to be handed over once the work in flight has finished.
     is_leaving: Cell<bool>,
 }
@@ -37,7 +39,7 @@ impl fmt::Debug for Election {
 impl Default for Election {
     /// The role that polls the custom store.
     fn default() -> Self {
-        Self::new("poller")
+        Self { is_never_idle: true, ..Self::new("poller") }
     }
 }
 
@@ -48,6 +50,7 @@ impl Election {
             lock: format!("role:{name}").into(),
             term: RefCell::default(),
             is_waiting: Cell::new(false),
+            is_never_idle: false,
             is_leaving: Cell::new(false),
         }
     }

@@ -2,8 +2,10 @@
 
 use std::rc::Rc;
 
-use crate::base::{Error, ErrorCode, Instant, Result};
+use crate::base::{Error, ErrorCode, Instant, Result, Value};
 use crate::broker::Broker;
+use crate::context::host::Host;
+use crate::custom_store;
 use crate::features::views::delayed::{CountDelayed, NextDelayed};
 use crate::features::views::failed::SelectFailed;
 use crate::features::views::groups::{ConversationGroup, Groups};
@@ -22,6 +24,15 @@ use crate::verbs::receive::check_timeout;
 use crate::work::{Ran, Then, Wait, typed};
 
 impl Broker {
+    /// Opens the broker of a database. An empty database gets its instance id and the built-in definitions.
+    ///
+    /// # Errors
+    /// Storage errors; `StorageCorrupt`.
+    pub async fn open(host: Host) -> Result<Self> {
+        let backend = host.delayed_store.is_some().then(custom_store::backend);
+        Self::open_with(host, Value::undefined(), backend).await
+    }
+
     /// `ALTER QUEUE`: sets the options that are given.
     ///
     /// # Errors

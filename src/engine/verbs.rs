@@ -6,8 +6,9 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{Body, Result};
+use crate::base::{Body, Instant, Result};
 use crate::broker::Broker;
+use crate::broker::verbs::reschedule;
 use crate::features::views::pending::{ListPending, PendingQuery};
 use crate::features::views::queues::Count;
 use crate::features::views::{Extent, Page};
@@ -90,6 +91,11 @@ macro_rules! shared_verbs {
             ) -> Result<()> {
                 let timer = BeginTimer::new(&self.core.host, handle, timeout, options);
                 self.call(timer).await
+            }
+
+            /// Moves a delayed message to the time `to`. Returns false if the message is no longer waiting.
+            pub async fn reschedule(&self, id: &str, to: Instant) -> Result<bool> {
+                reschedule(self, id, to).await
             }
 
             /// `END CONVERSATION`.

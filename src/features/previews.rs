@@ -9,8 +9,6 @@ use uuid::Uuid;
 
 use crate::base::ids::is_id;
 use crate::base::{Decoded, Error, Result, Role, sort};
-use crate::features::custom_store::api::withdraw;
-use crate::features::custom_store::views::list_for;
 use crate::features::views::pending::PendingQuery;
 use crate::features::views::select::{self, Select, Selection};
 use crate::features::views::{Extent, Page, View, Viewpoint};
@@ -22,7 +20,6 @@ use crate::runtime::call::Execute;
 use crate::runtime::driver::Driver;
 use crate::runtime::transaction::stages::{CancelAtCommit, FirstPage, Removed};
 use crate::runtime::transaction::{Preview, Transaction};
-use crate::verbs::custom_store::change::Withdrawn;
 use crate::verbs::pending::{Action, ChangePending, Target};
 use crate::verbs::retained_read::{RetainedRead, Retainer};
 use crate::verbs::{Cancel, Enqueue, errors};
@@ -168,11 +165,7 @@ pub(crate) async fn cancel(
     let size_limit = Default::default();
     let target = Target::of(filter);
     let change = ChangePending { queue: queue.into(), state, action, target, size_limit, count: 0 };
-    let listed = if PendingState::Delayed.matches(state) {
-        list_for(Viewpoint::committed(core), queue).await?
-    } else {
-        Vec::new()
-    };
+    let listed = Viewpoint::committed(core).delayed_outside(queue, state, false).await?;
     // Relays drop what was staged before this call. A staged message has no state yet, and is not counted.
     let staged = core.staging_clock.get().filter(|_| state.is_none());
     let staged = staged.map(|now| ChangePending { target: Target::Staged(filter.clone(), now()), ..change.clone() });
@@ -200,11 +193,11 @@ pub(crate) async fn cancel(
 
 /// Returns whether the message is still waiting, here or in the custom store.
 pub(crate) async fn cancel_delayed(transaction: &Transaction, id: &str) -> Result<bool> {
-    if transaction.call(Cancel { id: id.into() }).await? {
-        return Ok(true);
+    let is_found = transaction.call(Cancel { id: id.into() }).await?;
+    match transaction.core.delayed_backend.get() {
+        Some(backend) if !is_found => backend.cancel_in(transaction, id).await,
+        _ => Ok(is_found),
     }
-    let Some(withdraw) = withdraw(&transaction.core, id).await? else { return Ok(false) };
-    Ok(transaction.call(withdraw).await? != Withdrawn::No)
 }
 
 /// Keeps all of the changes for the commit, or none. Returns how many messages they remove.

@@ -1,6 +1,6 @@
 //! [`Core`]: opens a database, and holds what its brokers share in one context.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::Deref;
 use std::rc::{Rc, Weak};
 
@@ -20,7 +20,7 @@ use crate::runtime::reserve::Reserve;
 use crate::runtime::right_of_way::Ways;
 use crate::runtime::speculation::Speculation;
 use crate::runtime::staged::Sources;
-use crate::runtime::store_poller::StorePoller;
+use crate::runtime::subjects::DelayedBackend;
 use crate::runtime::transaction::Transaction;
 use crate::runtime::unrouted::Unrouted;
 use crate::runtime::upgrade::Upgrade;
@@ -62,8 +62,7 @@ pub(crate) struct Core {
     pub(crate) poller: Poller,
     pub(crate) unrouted: Unrouted,
     pub(crate) sources: Sources,
-    /// The poller of a custom delayed message store.
-    pub(crate) store_poller: StorePoller,
+    pub(crate) delayed_backend: OnceCell<Rc<dyn DelayedBackend>>,
     /// How many brokers are open.
     pub(crate) brokers: Cell<u32>,
     pub(crate) closed: Cell<bool>,
@@ -119,7 +118,7 @@ impl Core {
             poller: Poller::default(),
             unrouted: Unrouted::default(),
             sources,
-            store_poller: StorePoller::default(),
+            delayed_backend: OnceCell::new(),
             brokers: Cell::new(0),
             closed: Cell::new(false),
             transactions: RefCell::default(),
@@ -299,8 +298,10 @@ impl Core {
         if let Some(at) = notification.due {
             self.poll_by(at);
         }
-        if notification.hop {
-            self.wake_store_poller();
+        if notification.hop
+            && let Some(backend) = self.delayed_backend.get()
+        {
+            backend.wake(false);
         }
         if notification.outgoing {
             self.transmit_by();

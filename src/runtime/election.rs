@@ -82,7 +82,7 @@ impl Core {
                 None => return false,
                 guard => self.assume(role, guard, None),
             },
-            (_, Some(leases)) if !Rc::ptr_eq(role, &self.store_poller.role) => {
+            (_, Some(leases)) if !role.is_never_idle => {
                 // Otherwise the previous term's cleanup could delete the new lease.
                 leases.given_back().await;
                 // Go on if the lease cannot be written: on a full disk, transmitting is what frees space.
@@ -143,19 +143,16 @@ impl Core {
     pub(crate) fn lose_role(&self, lock: &str) {
         for role in self.roles().iter().filter(|role| *role.lock == *lock) {
             role.release();
-            self.store_poller.notify();
+            for tasks in self.background() {
+                tasks.on_role_lost();
+            }
             self.transmission.notify();
         }
     }
 
     /// The roles that this context can have.
     fn roles(&self) -> Vec<Rc<Election>> {
-        self.host
-            .delayed_store
-            .iter()
-            .map(|_| Rc::clone(&self.store_poller.role))
-            .chain(self.transmission.roles())
-            .collect()
+        self.background().iter().flat_map(|tasks| tasks.roles()).chain(self.transmission.roles()).collect()
     }
 
     /// Asks hidden leaders to hand over the roles that this context waits for, if it is visible.
@@ -196,12 +193,14 @@ impl Core {
                 RoleKind::Hidden => self.ask_for(role),
                 RoleKind::Wanted if role.is_held() && (self.host.is_hidden)() => {
                     // A transmitter first awaits its calls, so that a conversation never has two in flight.
-                    if Rc::ptr_eq(role, &self.store_poller.role) {
+                    if role.is_never_idle {
                         role.release()
                     } else {
                         role.leave()
                     }
-                    self.store_poller.notify();
+                    for tasks in self.background() {
+                        tasks.on_role_lost();
+                    }
                     self.transmission.notify();
                 }
                 RoleKind::Ping if role.is_held() => self.publish_election(role, RoleKind::Pong),

@@ -36,7 +36,7 @@ mod right_of_way;
 pub(crate) mod skipper;
 mod speculation;
 pub(crate) mod staged;
-pub(crate) mod store_poller;
+pub(crate) mod subjects;
 pub(crate) mod suspend;
 pub(crate) mod sweeper;
 pub(crate) mod takeover;

@@ -8,12 +8,11 @@ use crate::base::ids::is_id;
 use crate::base::{Error, Instant, Result};
 use crate::model::{Delay, Delayed, Handoff, To};
 use crate::rules::dedupe::holders;
-use crate::rules::delayed::change::find;
+use crate::rules::delayed::change::{cancel_handed_off, find};
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::rules::finish;
 use crate::store::{Change, StoreName};
-use crate::verbs::custom_store::change;
 use crate::verbs::errors;
 use crate::work::{Needs, Purpose, ReserveShare, Stores, Then, Verb, VerbResult, Work};
 
@@ -53,7 +52,7 @@ impl Verb for Cancel {
     fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         let Some(found) = find(work, &self.id)? else {
             return match Uuid::try_parse(&self.id) {
-                Ok(id) if change::cancel(work, id)? => Ok(true),
+                Ok(id) if cancel_handed_off(work, id)? => Ok(true),
                 _ => is_gone(work, &self.id),
             };
         };

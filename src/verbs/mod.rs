@@ -13,7 +13,6 @@ pub(crate) mod automatic_end;
 pub(crate) mod begin_dialog;
 pub(crate) mod change_delayed;
 pub(crate) mod commit;
-pub(crate) mod custom_store;
 pub(crate) mod deliver;
 pub(crate) mod drop;
 pub(crate) mod end_conversation;

@@ -9,7 +9,9 @@ use wasm_bindgen::JsValue;
 use super::delayed_store::GivenStore;
 use super::given::method;
 use crate::base::{Part, Result};
-use crate::model::{DelayedMessageStore, Row};
+use crate::custom_store;
+use crate::model::Row;
+use crate::runtime::subjects::CustomStore;
 use crate::verbs::redrive::SizeLimit;
 use crate::web::clock::WebClock;
 use crate::web::convert::{Opaque, read_or_default};
@@ -31,7 +33,7 @@ pub(super) fn given(options: &JsValue) -> Result<Given> {
         identities: Identities { clock, store: store.clone().unwrap_or_default().0 },
         clock: Rc::new(WebClock { now }),
         timer: Rc::new(WebTimer { clock: sleep }),
-        store: store.map(|store| -> Rc<dyn DelayedMessageStore> { Rc::new(GivenStore(store.0)) }),
+        store: store.map(|store| -> CustomStore { (Rc::new(GivenStore(store.0)), custom_store::backend) }),
         codec: codec.into(),
     })
 }

@@ -12,6 +12,7 @@ use super::error::{checked, promise};
 use super::outgoing::{self, Columns};
 use super::scope::Scope;
 use super::{RawBroker, RawTransaction, input, output, saga};
+use crate::broker::verbs::reschedule;
 use crate::runtime::call::begin_dialog;
 use crate::verbs::group_state::{GetGroupState, SetGroupState};
 use crate::verbs::receive::Receive;
@@ -163,8 +164,8 @@ macro_rules! shared_verbs {
 
             /// Moves a delayed message to another time. Resolves to whether it was still waiting.
             pub fn reschedule(&self, id: String, to: f64) -> Promise {
-                let inner = Rc::clone(&self.$inner);
-                promise(async move { Ok(inner.reschedule(&id, to).await?.into()) })
+                let scope = self.scope();
+                promise(async move { Ok(reschedule(scope.get(), &id, to).await?.into()) })
             }
         }
     };

@@ -170,6 +170,7 @@ impl Connection {
         let database = name.to_owned();
         let wake = Rc::new(RefCell::new(if is_shared { Some(open_channel(name)) } else { None }));
         let (notified, clock) = (Rc::clone(&wake), Rc::clone(&given.clock));
+        let (delayed_store, backend) = given.store.unzip();
         let host = Host {
             name: name.into(),
             store,
@@ -183,7 +184,7 @@ impl Connection {
             },
             pulse: RealTime { clock: Rc::new(WebClock { now: None }), timer: Rc::new(WebTimer { clock: None }) },
             delayed: settings.delayed.clone(),
-            delayed_store: given.store,
+            delayed_store,
             is_hidden: Rc::new(super::lifecycle::is_hidden),
             spawn: Rc::new(wasm_bindgen_futures::spawn_local),
             wake: Rc::new(move |notification| {
@@ -197,7 +198,7 @@ impl Connection {
                 }
             }),
         };
-        let open = async || Broker::open_with_codec(host.clone(), given.codec.clone()).await;
+        let open = async || Broker::open_with(host.clone(), given.codec.clone(), backend.map(|new| new())).await;
         let root = match page.open_on(&host.store, open).await {
             Ok(root) => root,
             Err(error) => {

@@ -9,7 +9,8 @@ use wasm_bindgen::prelude::*;
 use super::clock::WebClock;
 use super::timer::WebTimer;
 use crate::base::{Clock, Timer, Value};
-use crate::model::{DelayedMessageStore, DelayedSettings};
+use crate::model::DelayedSettings;
+use crate::runtime::subjects::CustomStore;
 use crate::store::Durability;
 use crate::verbs::redrive::SizeLimit;
 
@@ -45,7 +46,7 @@ pub(crate) enum Storage {
 pub(crate) struct Given {
     pub(crate) clock: Rc<dyn Clock>,
     pub(crate) timer: Rc<dyn Timer>,
-    pub(crate) store: Option<Rc<dyn DelayedMessageStore>>,
+    pub(crate) store: Option<CustomStore>,
     pub(crate) identities: Identities,
     /// The codec's id and a sample of its output, or undefined.
     pub(crate) codec: Value,

@@ -36,7 +36,7 @@ pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc
         (given.clock, given.timer) = (clock, timer);
     }
     if let Some(store) = delayed_store {
-        given.identities.store = Rc::as_ptr(&store).addr().into();
+        given.identities.store = Rc::as_ptr(&store.0).addr().into();
         given.store = Some(store);
     }
     let storage = if is_in_memory { Storage::Memory } else { Storage::IndexedDb };

@@ -11,6 +11,8 @@ mod serializer;
 mod shape;
 mod storage;
 
+pub(super) use self::executor::{drive, next_task, spawn, start};
+pub use self::storage::MemoryStorage;
 use std::hash::{BuildHasher, RandomState};
 use std::io::Write;
 use std::rc::Rc;
@@ -19,13 +21,11 @@ use std::time::{Duration, UNIX_EPOCH};
 use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt, Stream, stream};
 
-pub(super) use self::executor::{drive, next_task, spawn, start};
-pub use self::storage::MemoryStorage;
 use super::failure::MessageFailure;
 use super::settings::Settings;
 use super::signals::Signals;
 use super::time::millis;
-use crate::base::{Clock, Error, ErrorCode, Ids, Instant, RealTime, Result, Timer};
+use crate::base::{Clock, Error, ErrorCode, Ids, Instant, RealTime, Result, Timer, Value};
 use crate::broker::Broker;
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
@@ -40,6 +40,7 @@ pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc
         return Err(Error::new(ErrorCode::NotSupported, text));
     }
     let (clock, timer) = settings.clock.unwrap_or((Rc::new(System), Rc::new(System)));
+    let (delayed_store, backend) = settings.delayed_store.unzip();
     let mut host = Host {
         name: settings.name.into(),
         store: Rc::new(MemoryStore::new()),
@@ -49,13 +50,14 @@ pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc
         sharing: Sharing::Alone,
         pulse: RealTime { clock: Rc::new(System), timer: Rc::new(System) },
         delayed: settings.delayed,
-        delayed_store: settings.delayed_store,
+        delayed_store,
         is_hidden: Rc::new(|| false),
         spawn: Rc::new(spawn),
         wake: Rc::new(|_| {}),
     };
     let tab = settings.storage.map(|storage| storage.connect(&mut host));
-    let broker = Rc::new(Broker::open(host).await?.with_lock_timeout(settings.lock_timeout));
+    let broker = Broker::open_with(host, Value::undefined(), backend.map(|new| new())).await?;
+    let broker = Rc::new(broker.with_lock_timeout(settings.lock_timeout));
     if let Some(tab) = tab {
         tab.attach(&broker, signals);
     }

@@ -8,8 +8,6 @@ use uuid::Uuid;
 use super::handoff::Backlog;
 use super::{Extent, PAGE_BYTES, PAGE_RECORDS, PAGE_ROWS, Page, View, Viewpoint};
 use crate::base::{Decoded, Instant, Result, sort};
-use crate::features::custom_store::calls::LIMIT;
-use crate::features::custom_store::views;
 use crate::features::views::handoff::read_backlog;
 use crate::model::delayed::run::Run;
 use crate::model::delayed::{Place, all_messages};
@@ -44,7 +42,11 @@ impl View for DelayedFilter {
     }
 
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
-        let listed = if from.position.is_none() { views::list(from, self, LIMIT).await? } else { Vec::new() };
+        let listed = match from.core.delayed_backend.get() {
+            _ if from.position.is_some() => Vec::new(),
+            Some(backend) => backend.list(from, self).await?,
+            None => read_backlog(from, Some(self)).await?.wanted,
+        };
         let is_merged = !listed.is_empty() || (from.position.is_none() && from.core.host.delayed_store.is_some());
         let extent = if is_merged { Extent::All } else { from.extent };
         let stores = [StoreName::Meta, StoreName::Members, StoreName::Delayed, StoreName::Bodies, StoreName::Seen];
@@ -198,8 +200,8 @@ impl View for CountDelayed {
     type Output = u64;
 
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
-        match &from.core.host.delayed_store {
-            Some(store) => views::count_delayed(from, store).await,
+        match from.core.delayed_backend.get() {
+            Some(backend) => backend.count(from).await,
             None => from.look(|work| Ok(work.numbers()?.delayed)).await,
         }
     }
@@ -212,8 +214,8 @@ impl View for NextDelayed {
     type Output = Option<Instant>;
 
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
-        match &from.core.host.delayed_store {
-            Some(store) => views::next_delayed(from, store).await,
+        match from.core.delayed_backend.get() {
+            Some(backend) => backend.next_delayed(from).await,
             None => next_in_database(from, &read_backlog(from, None).await?).await,
         }
     }
@@ -226,8 +228,8 @@ impl View for NextDue {
     type Output = Option<Instant>;
 
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
-        match &from.core.host.delayed_store {
-            Some(store) => views::next_due(from, store).await,
+        match from.core.delayed_backend.get() {
+            Some(backend) => backend.next_due(from).await,
             None => due_in_database(from).await,
         }
     }

@@ -11,7 +11,6 @@ use super::select::{Cursor, Selection};
 use super::{Extent, Page, View, Viewpoint, failed, waits};
 use crate::base::{Instant, Result};
 use crate::context::host::Host;
-use crate::features::custom_store::pending::list_pending;
 use crate::features::views::waits::confirm_running;
 use crate::model::change_log::Changed;
 use crate::model::pending::{DELAYED, FAILED, QUEUED};
@@ -106,8 +105,11 @@ impl View for ListPending {
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
         let Self(query) = self;
         // Only the first page asks the custom store, so that a store that hangs is waited for once.
-        let listed =
-            if from.position.is_none() { list_pending(from, &query.queue, query.state).await? } else { Vec::new() };
+        let listed = if from.position.is_none() {
+            from.delayed_outside(&query.queue, query.state, true).await?
+        } else {
+            Vec::new()
+        };
         let extent = if listed.is_empty() { from.extent } else { Extent::All };
         PendingQuery { listed, ..query.clone() }.query(Viewpoint { extent, ..from }).await
     }

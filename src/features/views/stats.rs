@@ -56,8 +56,10 @@ impl View for Stats {
 
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
         let gauges = from.read(&scope_with_due(), async |driver| driver.look(gauges).await).await?;
-        let (built_in, custom) = (&from.core.poller.breakers, &from.core.store_poller.breakers);
-        let breakers = Operation::ALL.map(|one| built_in.of(one).state().max(custom.of(one).state()));
+        let breakers = Operation::ALL.map(|one| {
+            let built_in = from.core.poller.breakers.of(one).state();
+            from.core.delayed_backend.get().map_or(built_in, |backend| built_in.max(backend.breaker(one)))
+        });
         Ok(BrokerStats { counts: from.tally.map(Tally::counts).unwrap_or_default(), gauges, breakers })
     }
 }

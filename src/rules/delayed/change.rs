@@ -4,10 +4,13 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
+use super::tombstones::{Removal, remember};
 use super::{handoff, runs};
 use crate::base::{Instant, Value};
 use crate::model::delayed::Place;
-use crate::model::{Delayed, Fields, Number, Read, To};
+use crate::model::{Delayed, Fields, MessageRef, Number, Read, To};
+use crate::rules::dedupe::holders;
+use crate::rules::finish;
 use crate::store::{Change, StoreName};
 use crate::work::{Interrupt, VerbResult, Work, pass_over};
 
@@ -99,4 +102,43 @@ pub(crate) fn place_of(work: &mut Work<'_>, id: Uuid) -> VerbResult<Option<Place
 fn read_name(name: &Value) -> Read<Place> {
     let mut fields = Fields::open(name)?;
     Ok(Place { at: fields.float()?, stamp: fields.number()? })
+}
+
+/// Cancels a message that went through the handoff, wherever it is now. Returns whether it was still pending.
+pub(crate) fn cancel_handed_off(work: &mut Work<'_>, id: Uuid) -> VerbResult<bool> {
+    if work.changes.delayed.contains_key(&id) {
+        return Ok(false);
+    }
+    let Some(name) = handoff::find_name(work, id)? else { return Ok(false) };
+    if let Some(side) = name.side {
+        let conversation = work.conversation(side.conversation)?;
+        // If its endpoint has ended in this unit of work, END has already cancelled it.
+        let Some(mut conversation) = conversation else { return Ok(false) };
+        let Some(side) = conversation.side_mut(side.role) else { return Ok(false) };
+        if side.delayed == 0 {
+            return Ok(false);
+        }
+        side.delayed -= 1;
+        work.save(conversation);
+    }
+    let mut headers = None;
+    if name.is_in_store {
+        handoff::forget(work, id, name.side, name.place.stamp);
+        remember(work, id, Removal::Cancelled, name.place.at);
+    } else {
+        let Some(delayed) = handoff::find(work, name.place.stamp)? else { return Ok(false) };
+        handoff::withdraw(work, &delayed, true);
+        work.uncount_delayed(1)?;
+        headers = delayed.headers;
+    }
+    free_dedupe_key(work, id, &name)?;
+    finish::cancelled_delayed(work, name.lane.map(|(queue, key)| MessageRef { queue, key, id }), headers.as_ref())?;
+    work.shift(id, None, None);
+    Ok(true)
+}
+
+pub(crate) fn free_dedupe_key(work: &mut Work<'_>, id: Uuid, name: &handoff::Location) -> VerbResult<()> {
+    let Some((queue, dedupe_id)) = &name.seen else { return Ok(()) };
+    let key = name.lane.as_ref().and_then(|(_, key)| key.clone());
+    holders::free_delayed(work, Some(MessageRef { queue: Rc::clone(queue), key, id }), Some(dedupe_id))
 }

@@ -12,11 +12,11 @@ use crate::model::lane::ROLE;
 use crate::model::pending::delayed_lookups;
 use crate::model::{Class, Conversation, PendingState, ReadyEntry, RowAddress, RunKey, message, ready_index};
 use crate::rules::dedupe::holders;
+use crate::rules::delayed::change::cancel_handed_off;
 use crate::rules::delayed::tombstones::{Removal, recall, remember};
 use crate::rules::delayed::{due, handoff, runs};
 use crate::rules::{by_key, discard, finish, replaced};
 use crate::store::{Key, StoreName};
-use crate::verbs::custom_store::change;
 use crate::verbs::{Cancel, errors};
 use crate::work::{Verb, VerbResult, Work, for_all};
 
@@ -112,7 +112,7 @@ pub(super) fn listed(work: &mut Work<'_>, ids: &[Uuid]) -> VerbResult<u64> {
                 work.shift(*id, None, None);
                 count += 1;
             }
-            (None, Some(name)) if name.lane.is_none() => count += u64::from(change::cancel(work, *id)?),
+            (None, Some(name)) if name.lane.is_none() => count += u64::from(cancel_handed_off(work, *id)?),
             // It is gone, or was enqueued after the call began.
             _ => {}
         }
@@ -233,7 +233,7 @@ fn custom(work: &mut Work<'_>, scope: &Scope<'_>, key: Option<&Rc<str>>) -> Verb
         |(queue, own): &(Rc<str>, Option<Rc<str>>)| queue == scope.queue && (key.is_none() || key == own.as_ref());
     names.retain(|(_, name)| name.lane.as_ref().is_some_and(is_meant));
     let mut count = 0;
-    for_all(names.iter(), &mut |(id, _)| change::cancel(work, *id).map(|was| count += u64::from(was)))?;
+    for_all(names.iter(), &mut |(id, _)| cancel_handed_off(work, *id).map(|was| count += u64::from(was)))?;
     Ok(count)
 }
 

@@ -6,37 +6,28 @@ use futures_util::FutureExt;
 use futures_util::future::{join, join3, select};
 
 use super::poller::run_round;
+use super::state::store_poller;
 use crate::base::Instant;
+use crate::custom_store::state::Job;
 use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
 use crate::runtime::election::lead;
-use crate::runtime::store_poller::Job;
 
 /// The shortest sleep, and the longest, in milliseconds.
 const SHORTEST: f64 = 10.0;
 const LONGEST: f64 = 60_000.0;
 
-/// Starts the background task if there is a custom store and it is not running.
-pub(crate) fn keep_polling_store(core: &Rc<Core>) {
-    if core.is_open() && core.host.delayed_store.is_some() {
-        core.store_poller.calls.open();
-        if !core.store_poller.is_running.replace(true) {
-            (core.host.spawn)(run(Rc::downgrade(core)).boxed_local());
-        }
-    }
-}
-
 /// Runs while a broker is open. It does not keep the database open.
-async fn run(core: Weak<Core>) {
+pub(super) async fn run(core: Weak<Core>) {
     loop {
         let Some(this) = core.upgrade() else { return };
         if !this.is_open() {
-            this.store_poller.is_running.set(false);
+            store_poller(&this).is_running.set(false);
             return;
         }
-        if !this.store_poller.role.is_held() {
-            let woken = this.store_poller.wake.listen();
-            let role = Rc::clone(&this.store_poller.role);
+        if !store_poller(&this).role.is_held() {
+            let woken = store_poller(&this).wake.listen();
+            let role = Rc::clone(&store_poller(&this).role);
             lead(this, role, woken).await;
             continue;
         }
@@ -49,13 +40,14 @@ async fn run(core: Weak<Core>) {
 /// Runs rounds of a job while this context leads.
 async fn run_job(core: &Weak<Core>, job: Job) {
     loop {
-        let Some(this) = core.upgrade().filter(|this| this.is_open() && this.store_poller.role.is_held()) else {
+        let Some(this) = core.upgrade().filter(|this| this.is_open() && store_poller(&this).role.is_held()) else {
             return;
         };
-        let state = this.store_poller.state(job);
+        let poller = store_poller(&this);
+        let state = poller.state(job);
         let woken = state.wake.listen();
         let round = run_round(&this, job, state.is_eager.take()).await;
-        if !this.is_open() || !this.store_poller.role.is_held() || state.is_wanted.get() {
+        if !this.is_open() || !store_poller(&this).role.is_held() || state.is_wanted.get() {
             // After a close, the check at the top ends the loop.
             continue;
         }
@@ -69,10 +61,10 @@ async fn run_job(core: &Weak<Core>, job: Job) {
 /// Trips each breaker when its time is up, even if nothing is being tried.
 async fn watch_breakers(core: &Weak<Core>) {
     loop {
-        let Some(this) = core.upgrade().filter(|this| this.is_open() && this.store_poller.role.is_held()) else {
+        let Some(this) = core.upgrade().filter(|this| this.is_open() && store_poller(&this).role.is_held()) else {
             return;
         };
-        let woken = this.store_poller.wake.listen();
+        let woken = store_poller(&this).wake.listen();
         let sleep = match trip(&this) {
             Some(at) => this.host.timer.sleep((at - this.host.clock.now()).clamp(SHORTEST, LONGEST)),
             None => std::future::pending().boxed_local(),
@@ -86,7 +78,7 @@ async fn watch_breakers(core: &Weak<Core>) {
 fn trip(core: &Rc<Core>) -> Option<Instant> {
     let mut next: Option<Instant> = None;
     for operation in Operation::ALL {
-        let at = core.store_poller.breakers.trigger_if_due(core, operation);
+        let at = store_poller(core).breakers.trigger_if_due(core, operation);
         next = [next, at].into_iter().flatten().reduce(f64::min);
     }
     next

@@ -4,17 +4,18 @@ use std::rc::Rc;
 
 use super::back_off::{LONGEST_BACK_OFF, again_at, back_off, pause};
 use super::calls::{ask, commit_step};
+use super::state::store_poller;
 use crate::base::{Error, ErrorCode, Instant, Result};
+use crate::custom_store::state::Waiting;
+use crate::custom_store::verbs::claim::{Claim, Claimed};
+use crate::custom_store::verbs::stored::{NotStored, Stored};
 use crate::model::message::count;
 use crate::model::{Delayed, DelayedMessage, DelayedMessageStore};
 use crate::rules::delayed::dispatch::body_lost;
 use crate::rules::delayed::handoff::{behind, read, rows, shown, stamp_of, whole};
 use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
-use crate::runtime::store_poller::Waiting;
 use crate::store::{Bound, Direction, Key, Mode, Range, StoreName};
-use crate::verbs::custom_store::claim::{Claim, Claimed};
-use crate::verbs::custom_store::stored::{NotStored, Stored};
 use crate::work::bodies::read_body;
 
 /// The most rows, and bytes of bodies, given to the store before a commit records it.
@@ -126,7 +127,7 @@ impl Forwarder<'_> {
         let mut range = rows();
         let mut must_wrap_around = false;
         // The row that failed last comes last, so a row that always fails does not block the others.
-        if let Some((failed, waiting)) = core.store_poller.resume.take() {
+        if let Some((failed, waiting)) = store_poller(core).resume.take() {
             range = behind(failed);
             must_wrap_around = true;
             self.waiting = waiting;
@@ -177,7 +178,7 @@ impl Forwarder<'_> {
             }
             match self.offer(delayed).await {
                 Ok(Offered::Stored(claimed)) => {
-                    core.store_poller.breakers.store.success();
+                    store_poller(core).breakers.store.success();
                     stored.push((delayed.place.stamp, claimed));
                 }
                 Ok(Offered::Skipped) => self.waiting.push(row),
@@ -190,7 +191,7 @@ impl Forwarder<'_> {
         if !stored.is_empty() {
             self.stored += count(stored.len());
             commit_step(core, Stored(stored)).await.map_err(|error| Pause::of(core, &error))?;
-            core.store_poller.fetch_again();
+            store_poller(core).fetch_again();
         }
         Ok(end)
     }
@@ -248,7 +249,7 @@ impl Forwarder<'_> {
             return Err(Pause::closed());
         }
         if is_unrecoverable(&error) {
-            core.store_poller.breakers.store.success();
+            store_poller(core).breakers.store.success();
             let refused = NotStored { stamp, claimed, error, again_at: None };
             commit_step(core, refused).await.map_err(|error| Pause::of(core, &error))?;
             return Ok(());
@@ -259,14 +260,14 @@ impl Forwarder<'_> {
         // If this commit fails, the row is retried without a back-off of its own.
         let _ = commit_step(core, NotStored { stamp, claimed, error, again_at }).await;
         self.waiting.push(Waiting::of(delayed));
-        core.store_poller.resume.replace(Some((stamp, std::mem::take(&mut self.waiting))));
+        store_poller(core).resume.replace(Some((stamp, std::mem::take(&mut self.waiting))));
         Err(pause)
     }
 
     /// Releases the messages fetched under their old time. Those not replaced yet stay held, or they would be fetched again.
     async fn release_replaced(&self) {
         let is_waiting = |message: &DelayedMessage| self.waiting.iter().any(|row| *row.id == *message.message_id);
-        let moved = &self.core.store_poller.moved;
+        let moved = &store_poller(self.core).moved;
         let mut replaced = Vec::new();
         for message in moved.take() {
             if is_waiting(&message) {

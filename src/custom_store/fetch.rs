@@ -7,13 +7,15 @@ use uuid::Uuid;
 use super::back_off::{back_off, pause};
 use super::calls::{ask, ask_to_the_end, commit_step};
 use super::round::Round;
+use super::state::store_poller;
 use crate::base::{Error, ErrorCode, Instant, Map, Result};
+use crate::custom_store::verbs::dispatch::{Arrive, Arrived, Incoming};
 use crate::model::{Delayed, DelayedMessage, DelayedMessageStore, Fetched};
 use crate::rules::delayed::dispatch::no_queue;
 use crate::rules::delayed::tombstones::Removed;
 use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
-use crate::verbs::custom_store::dispatch::{Arrive, Arrived, Incoming};
+use crate::runtime::subjects::Background;
 
 /// The pause, in milliseconds, when the store keeps returning the same message.
 const REPEATED: f64 = 1_000.0;
@@ -51,7 +53,7 @@ pub(crate) async fn fetch_all(
             break Err(error);
         }
         if let Incoming::Unreadable { id: None, problem, .. } = &incoming
-            && core.store_poller.unidentified.replace(Some(Rc::clone(problem))).as_ref() == Some(problem)
+            && store_poller(core).unidentified.replace(Some(Rc::clone(problem))).as_ref() == Some(problem)
         {
             // One like it is in the error queue already, and they cannot be told apart. Go on to the messages behind it.
             passed.push(unidentified(problem));
@@ -75,7 +77,7 @@ pub(crate) async fn fetch_all(
         }
     };
     let noted = if removed.0.is_empty() { Ok(()) } else { commit_step(core, removed).await };
-    core.store_poller.dispatching.take();
+    store_poller(core).dispatching.take();
     noted?;
     match passed.pop() {
         Some(error) if outcome.is_ok() => Err(error),
@@ -148,10 +150,10 @@ async fn dispatch(
         removed: Removed(Vec::new()),
         fetched,
     };
-    if core.store_poller.is_lingering(&message.message_id) {
+    if store_poller(core).is_lingering(&message.message_id) {
         return remove(core, store, id, message, removed).await;
     }
-    core.store_poller.dispatching.borrow_mut().extend(id);
+    store_poller(core).dispatching.borrow_mut().extend(id);
     let first = Arrive { removed: Removed(std::mem::take(&mut removed.0)), ..arrive(None) };
     let noted = first.removed.clone();
     let arrived = match commit_step(core, first).await {
@@ -181,11 +183,12 @@ async fn dispatch(
         Arrived::Done(moved) => moved,
         // Keep it held, so that it is not fetched again. The forwarder replaces it in the store, then releases it.
         Arrived::Moved => {
-            let mut moved = core.store_poller.moved.borrow_mut();
+            let poller = store_poller(core);
+            let mut moved = poller.moved.borrow_mut();
             moved.retain(|other| other.message_id != message.message_id);
             moved.push(message);
             drop(moved);
-            core.wake_store_poller();
+            store_poller(core).wake(false);
             return Ok(());
         }
         // The store would give it again at once if it were only released. If this call fails, it stays held.
@@ -226,10 +229,10 @@ async fn remove(
     match ask_to_the_end(core, "remove", store.remove(message.clone())).await {
         Ok(_) => {
             note_lingering(core, id, false);
-            core.store_poller.breakers.dispatch.success();
+            store_poller(core).breakers.dispatch.success();
             removed.0.extend(id);
             if let Some(id) = id {
-                core.store_poller.attempts.borrow_mut().remove(&id);
+                store_poller(core).attempts.borrow_mut().remove(&id);
             }
             Ok(())
         }
@@ -243,7 +246,8 @@ async fn remove(
 
 /// Records whether a dispatched message is still in the store without a tombstone.
 fn note_lingering(core: &Core, id: Option<Uuid>, lingers: bool) {
-    let mut lingering = core.store_poller.lingering.borrow_mut();
+    let poller = store_poller(core);
+    let mut lingering = poller.lingering.borrow_mut();
     lingering.retain(|other| Some(*other) != id);
     if lingers {
         lingering.extend(id);
@@ -254,14 +258,15 @@ fn note_lingering(core: &Core, id: Option<Uuid>, lingers: bool) {
 
 /// A message's failures: the store's count or this context's, whichever is higher.
 fn failures(core: &Core, id: Uuid, counted: u64) -> u64 {
-    core.store_poller.attempts.borrow().get(&id).map_or(counted, |known| counted.max(*known))
+    store_poller(core).attempts.borrow().get(&id).map_or(counted, |known| counted.max(*known))
 }
 
 /// Counts a failed attempt, and returns the total.
 fn attempt(core: &Core, id: Option<Uuid>, counted: u64) -> u64 {
     let Some(id) = id else { return counted + 1 };
     let attempt = failures(core, id, counted) + 1;
-    let mut attempts = core.store_poller.attempts.borrow_mut();
+    let poller = store_poller(core);
+    let mut attempts = poller.attempts.borrow_mut();
     if attempts.len() >= COUNTED {
         attempts.clear();
     }
@@ -282,7 +287,7 @@ async fn postpone(
     match ask_to_the_end(core, "incrementFailureCount", counting).await {
         Ok(_) => Left::Waits(error),
         Err(failure) => {
-            if core.store_poller.rate.failure(core.host.clock.now(), core.host.delayed.recovery_failures) {
+            if store_poller(core).rate.failure(core.host.clock.now(), core.host.delayed.recovery_failures) {
                 core.warn("recovery", (&failure).into());
             }
             Left::Stuck(error)

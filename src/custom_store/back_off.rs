@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use super::state::store_poller;
 use crate::base::{Error, Instant, doubled};
 use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
@@ -23,8 +24,8 @@ pub(crate) fn back_off(core: &Core, failures: u64) -> f64 {
 
 /// Records a failure, and reports it when the breaker says so. Returns the pause before the next attempt.
 pub(crate) fn pause(core: &Rc<Core>, operation: Operation, error: &Error) -> f64 {
-    let pause = core.store_poller.breakers.failure(core, operation, error);
+    let pause = store_poller(core).breakers.failure(core, operation, error);
     // `watch_breakers` has a new deadline.
-    core.store_poller.wake.notify();
+    store_poller(core).wake.notify();
     pause
 }

@@ -5,9 +5,9 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::change::free_dedupe_key;
 use crate::base::{Body, EndpointId, Error, Instant};
 use crate::model::{Delayed, Status, TransactionMode};
+use crate::rules::delayed::change::free_dedupe_key;
 use crate::rules::delayed::dispatch::{dispatch, fail_one, lane_of, leave, needs_retry};
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::tombstones::{self, Known, Removal, Removed, recall, recall_dropped, remember};

@@ -1,7 +1,7 @@
-//! The state of the custom store's tasks. The tasks are in `features::custom_store`; the runtime only wakes them.
+//! The state of the custom store's tasks.
 
+use std::any::Any;
 use std::cell::{Cell, RefCell};
-use std::fmt;
 use std::rc::Rc;
 
 use futures_channel::oneshot;
@@ -9,10 +9,10 @@ use futures_util::future::select;
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{FailureRate, Instant, Map, Notifier};
+use crate::base::{Error, FailureRate, Instant, Map, Notifier, Result};
 use crate::context::election::Election;
 use crate::context::host::Host;
-use crate::model::{Delayed, DelayedMessage, To};
+use crate::model::{Delayed, DelayedMessage, DelayedMessageStore, To};
 use crate::runtime::breakers::Breakers;
 use crate::runtime::core::Core;
 
@@ -28,7 +28,7 @@ pub(crate) enum Job {
 }
 
 impl Job {
-    const ALL: [Self; 3] = [Self::Forward, Self::Clean, Self::Fetch];
+    pub(super) const ALL: [Self; 3] = [Self::Forward, Self::Clean, Self::Fetch];
 
     /// The longest pause after a failure.
     pub(crate) fn longest_pause(self) -> f64 {
@@ -53,7 +53,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    fn want(&self, eager: bool) {
+    pub(super) fn want(&self, eager: bool) {
         self.is_wanted.set(true);
         self.is_eager.set(self.is_eager.get() || eager);
     }
@@ -89,10 +89,14 @@ pub(crate) struct StorePoller {
     pub(crate) passed: Cell<u64>,
 }
 
-impl fmt::Debug for StorePoller {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StorePoller").field("is_running", &self.is_running).finish_non_exhaustive()
-    }
+/// The state of a database's custom store. Only a database that has one runs the code of this folder.
+pub(super) fn store_poller(core: &Core) -> Rc<StorePoller> {
+    core.delayed_backend.get().cloned().and_then(|backend| Rc::<dyn Any>::downcast(backend).ok()).unwrap_or_default()
+}
+
+/// The application's store.
+pub(super) fn store_of(core: &Core) -> Result<&Rc<dyn DelayedMessageStore>> {
+    core.host.delayed_store.as_ref().ok_or_else(|| Error::internal("a custom store's backend has its store"))
 }
 
 impl StorePoller {
@@ -108,52 +112,11 @@ impl StorePoller {
         }
     }
 
-    /// Wakes all tasks, whatever they are waiting for.
-    pub(crate) fn notify(&self) {
-        self.wake.notify();
-        for job in Job::ALL {
-            self.state(job).wake.notify();
-        }
-    }
-
     /// Wakes the fetch job, because the store has new messages.
     pub(crate) fn fetch_again(&self) {
         let state = self.state(Job::Fetch);
         state.want(false);
         state.wake.notify();
-    }
-
-    /// On close or suspension: leaves the role to another context, and cancels calls to the store that could block it.
-    pub(crate) fn close(&self) {
-        self.role.release();
-        self.calls.close();
-        self.notify();
-    }
-}
-
-impl Core {
-    /// Signals that there may be messages to forward or remove.
-    pub(crate) fn wake_store_poller(self: &Rc<Self>) {
-        self.want_jobs(false);
-    }
-
-    /// Like [`Self::wake_store_poller`], but retries failed work at once. For a page that resumes or becomes visible.
-    pub(crate) fn wake_store_poller_eagerly(self: &Rc<Self>) {
-        self.want_jobs(true);
-    }
-
-    fn want_jobs(&self, eager: bool) {
-        if self.host.delayed_store.is_none() {
-            return;
-        }
-        for job in Job::ALL {
-            let state = self.store_poller.state(job);
-            state.want(eager);
-            // A context that waits for the role is not woken, so it keeps its place in the lock's queue.
-            if self.store_poller.role.is_held() {
-                state.wake.notify();
-            }
-        }
     }
 }
 

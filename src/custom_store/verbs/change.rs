@@ -7,12 +7,11 @@ use uuid::Uuid;
 use crate::base::Instant;
 use crate::base::ids::text;
 use crate::model::delayed::Place;
-use crate::model::{Delay, Delayed, Handoff, MessageRef, Number};
-use crate::rules::dedupe::holders;
+use crate::model::{Delay, Delayed, Handoff, Number};
+use crate::rules::delayed::change::cancel_handed_off;
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::rules::delayed::tombstones::{self, Known, Removal, may_have_expired, recall, remember};
-use crate::rules::finish;
 use crate::verbs::change_delayed::{Reschedule, is_gone};
 use crate::work::{Needs, ReserveShare, Stores, Then, Verb, VerbResult, Work};
 
@@ -60,7 +59,7 @@ impl Verb for Withdraw {
         }
         if name.is_some() {
             // It has got a location record since the caller looked for it.
-            return Ok(if cancel(work, id)? { Withdrawn::Yes } else { Withdrawn::No });
+            return Ok(if cancel_handed_off(work, id)? { Withdrawn::Yes } else { Withdrawn::No });
         }
         match self.found_at {
             None => remember(work, id, Removal::Asking, work.now),
@@ -81,45 +80,6 @@ impl Verb for Withdraw {
 /// Whether this unit of work has cancelled the message, which the records that it read do not show.
 fn is_withdrawn(work: &Work<'_>, id: Uuid) -> bool {
     work.changes.delayed.get(&id).is_some_and(|shift| shift.is_gone())
-}
-
-/// Cancels a message that went through the handoff, wherever it is now. Returns whether it was still pending.
-pub(crate) fn cancel(work: &mut Work<'_>, id: Uuid) -> VerbResult<bool> {
-    if work.changes.delayed.contains_key(&id) {
-        return Ok(false);
-    }
-    let Some(name) = handoff::find_name(work, id)? else { return Ok(false) };
-    if let Some(side) = name.side {
-        let conversation = work.conversation(side.conversation)?;
-        // If its endpoint has ended in this unit of work, END has already cancelled it.
-        let Some(mut conversation) = conversation else { return Ok(false) };
-        let Some(side) = conversation.side_mut(side.role) else { return Ok(false) };
-        if side.delayed == 0 {
-            return Ok(false);
-        }
-        side.delayed -= 1;
-        work.save(conversation);
-    }
-    let mut headers = None;
-    if name.is_in_store {
-        handoff::forget(work, id, name.side, name.place.stamp);
-        remember(work, id, Removal::Cancelled, name.place.at);
-    } else {
-        let Some(delayed) = handoff::find(work, name.place.stamp)? else { return Ok(false) };
-        handoff::withdraw(work, &delayed, true);
-        work.uncount_delayed(1)?;
-        headers = delayed.headers;
-    }
-    free_dedupe_key(work, id, &name)?;
-    finish::cancelled_delayed(work, name.lane.map(|(queue, key)| MessageRef { queue, key, id }), headers.as_ref())?;
-    work.shift(id, None, None);
-    Ok(true)
-}
-
-pub(super) fn free_dedupe_key(work: &mut Work<'_>, id: Uuid, name: &handoff::Location) -> VerbResult<()> {
-    let Some((queue, dedupe_id)) = &name.seen else { return Ok(()) };
-    let key = name.lane.as_ref().and_then(|(_, key)| key.clone());
-    holders::free_delayed(work, Some(MessageRef { queue: Rc::clone(queue), key, id }), Some(dedupe_id))
 }
 
 /// Reschedules a message that was found in the store. It goes through the handoff again.

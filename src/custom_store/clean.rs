@@ -6,12 +6,13 @@ use uuid::Uuid;
 
 use super::back_off::again_at;
 use super::calls::{ask, commit_step};
+use super::state::store_poller;
 use crate::base::{Instant, Result};
+use crate::custom_store::verbs::change::Settle;
 use crate::model::{DelayedMessage, DelayedMessageStore};
 use crate::rules::delayed::tombstones::{KNOWN_CANCELLED, Removal, Removed, gone, id_of, read};
 use crate::runtime::core::Core;
 use crate::store::{Bound, Direction, Key, Mode, StoreName};
-use crate::verbs::custom_store::change::Settle;
 
 /// Records that are read at once.
 const ROWS: u32 = 32;
@@ -47,7 +48,7 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
             }
             let Some(id) = id_of(&key.to_value()) else { continue };
             let uuid = Uuid::try_parse(&id).ok();
-            if uuid.is_some_and(|id| core.store_poller.dispatching.borrow().contains(&id)) {
+            if uuid.is_some_and(|id| store_poller(core).dispatching.borrow().contains(&id)) {
                 continue;
             }
             match ask(core, "remove", store.remove(DelayedMessage::with_id(Rc::clone(&id)))).await {
@@ -59,7 +60,7 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
                 Ok(_) => {
                     // This completes a dispatch whose own `remove` failed, and nothing is left to fetch that could say so.
                     if removal == Removal::Dispatched {
-                        core.store_poller.breakers.dispatch.success();
+                        store_poller(core).breakers.dispatch.success();
                     }
                     removed.extend(uuid);
                 }

@@ -7,10 +7,11 @@ use std::rc::Rc;
 use futures_util::future::{Either, LocalBoxFuture, maybe_done, select};
 use num_traits::ToPrimitive;
 
+use super::state::store_poller;
 use crate::base::{Error, ErrorCode, Result};
+use crate::custom_store::state::Lasting;
 use crate::runtime::call::{Calling, calling};
 use crate::runtime::core::Core;
-use crate::runtime::store_poller::Lasting;
 use crate::work::Verb;
 
 /// The timeout of a call, in milliseconds of real time.
@@ -37,10 +38,10 @@ pub(super) async fn ask_within<T>(
 }
 
 async fn until_closed(core: &Rc<Core>, method: &str, limit: f64, call: Call<'_>) -> Result<()> {
-    if core.store_poller.calls.is_closed.get() {
+    if store_poller(core).calls.is_closed.get() {
         return Err(Error::closed());
     }
-    let closed = core.store_poller.calls.closing.listen();
+    let closed = store_poller(core).calls.closing.listen();
     match select(closed, Box::pin(limited(core, method, limit, call))).await {
         Either::Left(_) => Err(Error::closed()),
         Either::Right((answered, _)) => answered,
@@ -56,7 +57,8 @@ pub(crate) async fn ask_to_the_end<T>(
     if core.gate.is_closed() {
         return Err(Error::closed());
     }
-    let _lasting = Lasting::new(&core.store_poller.calls);
+    let poller = store_poller(core);
+    let _lasting = Lasting::new(&poller.calls);
     let mut call = maybe_done(call);
     limited(core, method, LIMIT, &mut call).await?;
     Pin::new(&mut call).take_output().unwrap_or_else(|| Err(Error::closed()))

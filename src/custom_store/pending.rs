@@ -2,26 +2,20 @@
 
 use std::rc::Rc;
 
+use super::state::store_poller;
 use super::views::{in_handoff, list_for};
 use crate::base::{Error, ErrorCode, Result};
 use crate::features::views::Viewpoint;
-use crate::model::{DelayedMessage, PendingState, Thrown};
+use crate::model::{DelayedMessage, Thrown};
 use crate::rules::delayed::handoff::{all_names, read_name};
 use crate::runtime::core::Core;
 use crate::store::{Direction, Mode, StoreName};
 
 /// A queue's messages in the handoff and the custom store. If the store fails, this fails too, unless no message of the
 /// queue is known to be there. Another device may still have stored one, so the failure is then reported.
-pub(crate) async fn list_pending(
-    from: Viewpoint<'_>,
-    queue: &str,
-    state: Option<PendingState>,
-) -> Result<Vec<DelayedMessage>> {
-    if !PendingState::Delayed.matches(state) {
-        return Ok(Vec::new());
-    }
+pub(crate) async fn list_pending(from: Viewpoint<'_>, queue: &str) -> Result<Vec<DelayedMessage>> {
     let core = from.core;
-    let listing = &core.store_poller.listing;
+    let listing = &store_poller(core).listing;
     let error = match list_for(from, queue).await {
         Ok(listed) => {
             listing.succeeded(queue, !listed.is_empty());

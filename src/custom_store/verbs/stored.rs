@@ -78,7 +78,7 @@ impl Verb for NotStored {
         if delayed.is_large() {
             delayed.body.value = work.body(delayed.body_key())?.unwrap_or(delayed.body.value);
         }
-        crate::verbs::custom_store::dispatch::leave_all(work, &delayed)?;
+        crate::custom_store::verbs::dispatch::leave_all(work, &delayed)?;
         withdraw(work, &delayed, true);
         work.uncount_delayed(1)?;
         fail_one(work, &delayed, &self.error, handoff.failures + 1)

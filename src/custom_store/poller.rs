@@ -12,11 +12,12 @@ use super::clean::clean;
 use super::fetch::fetch_all;
 use super::forwarder::forward;
 use super::round::Round;
+use super::state::store_poller;
 use crate::base::{BreakerState, Error, ErrorCode, Instant, doubled};
+use crate::custom_store::state::{Job, State};
 use crate::model::{DelayedMessageStore, Notification};
 use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
-use crate::runtime::store_poller::{Job, State};
 
 /// The first and the longest wait for a due message that another instance holds, in milliseconds.
 const FIRST_HELD_WAIT: f64 = 10.0;
@@ -24,29 +25,23 @@ const LONGEST_HELD_WAIT: f64 = 1_000.0;
 /// How long [`poll_store`] waits for the forward and clean jobs, in milliseconds of real time.
 const DETACH_AFTER: f64 = 5_000.0;
 
-/// Runs one round of each job. `eager`: ignore pauses and back-offs. A forward or clean round that hangs goes on in the
+/// Runs one round of each job, and ignores pauses and back-offs. A forward or clean round that hangs goes on in the
 /// background after [`DETACH_AFTER`].
-pub(crate) async fn poll_store(core: &Rc<Core>, eager: bool) -> Round {
-    if core.host.delayed_store.is_none() {
-        return Round::default();
-    }
-    let (forwarded, cleaned, fetched) = join3(
-        run_detached(core, Job::Forward, eager),
-        run_detached(core, Job::Clean, eager),
-        run_round(core, Job::Fetch, eager),
-    )
-    .await;
+pub(crate) async fn poll_store(core: &Rc<Core>) -> (u64, Option<Error>) {
+    let (forwarded, cleaned, fetched) =
+        join3(run_detached(core, Job::Forward), run_detached(core, Job::Clean), run_round(core, Job::Fetch, true))
+            .await;
     // A forwarded message may be due already.
-    let more = if forwarded.moved > 0 { run_round(core, Job::Fetch, eager).await } else { Round::default() };
+    let more = if forwarded.moved > 0 { run_round(core, Job::Fetch, true).await } else { Round::default() };
     let problem = forwarded.problem.or(cleaned.problem).or(fetched.problem).or(more.problem);
-    Round { moved: fetched.moved + more.moved, again: more.again, problem }
+    (fetched.moved + more.moved, problem)
 }
 
 /// Runs a round in its own task, which goes on if the wait for it times out.
-async fn run_detached(core: &Rc<Core>, job: Job, eager: bool) -> Round {
+async fn run_detached(core: &Rc<Core>, job: Job) -> Round {
     let (sender, round) = oneshot::channel();
     let own = Rc::clone(core);
-    (core.host.spawn)(async move { _ = sender.send(run_round(&own, job, eager).await) }.boxed_local());
+    (core.host.spawn)(async move { _ = sender.send(run_round(&own, job, true).await) }.boxed_local());
     match select(round, core.host.pulse.timer.sleep(DETACH_AFTER)).await {
         Either::Left((Ok(round), _)) => round,
         _ => Round::default(),
@@ -56,7 +51,8 @@ async fn run_detached(core: &Rc<Core>, job: Job, eager: bool) -> Round {
 /// Runs one round of a job, after any round that is already running.
 pub(crate) async fn run_round(core: &Rc<Core>, job: Job, eager: bool) -> Round {
     let Some(store) = core.host.delayed_store.clone() else { return Round::default() };
-    let state = core.store_poller.state(job);
+    let poller = store_poller(core);
+    let state = poller.state(job);
     loop {
         let running = state.waiters.borrow_mut().as_mut().map(|waiting| {
             let (sender, receiver) = oneshot::channel();
@@ -139,7 +135,7 @@ async fn fetch_due(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, round: 
     }
     match ask(core, "next", store.next()).await {
         Ok(next) => {
-            let poller = &core.store_poller;
+            let poller = &store_poller(core);
             if poller.breakers.fetch.state() != BreakerState::Disarmed || poller.listing.is_reported.get() {
                 // The store is back, so live lists can be completed.
                 core.announce(&Notification { delayed: true, ..Notification::default() });
@@ -170,10 +166,10 @@ impl Drop for RunningRound<'_> {
 fn look_again(core: &Core, next: Instant) -> Instant {
     let now = core.host.clock.now();
     if next > now {
-        core.store_poller.passed.set(0);
+        store_poller(core).passed.set(0);
         return next;
     }
-    let passed = core.store_poller.passed.get();
-    core.store_poller.passed.set(passed + 1);
+    let passed = store_poller(core).passed.get();
+    store_poller(core).passed.set(passed + 1);
     now + doubled(FIRST_HELD_WAIT, passed, LONGEST_HELD_WAIT)
 }

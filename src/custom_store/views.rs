@@ -5,12 +5,13 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::calls::{LIMIT, ask, ask_within};
+use super::state::{store_of, store_poller};
 use crate::base::{Instant, Result};
 use crate::features::views::delayed::{due_in_database, next_in_database};
 use crate::features::views::handoff::{Backlog, is_wanted, read_backlog};
 use crate::features::views::{View, Viewpoint};
 use crate::model::message::count;
-use crate::model::{Delayed, DelayedFilter, DelayedMessage, DelayedMessageStore};
+use crate::model::{Delayed, DelayedFilter, DelayedMessage};
 use crate::runtime::core::Core;
 use crate::verbs::errors::store_lacks;
 
@@ -18,7 +19,8 @@ use crate::verbs::errors::store_lacks;
 const PATIENCE: f64 = 8_000.0;
 
 /// The length of the list of delayed messages.
-pub(crate) async fn count_delayed(from: Viewpoint<'_>, store: &Rc<dyn DelayedMessageStore>) -> Result<u64> {
+pub(crate) async fn count_delayed(from: Viewpoint<'_>) -> Result<u64> {
+    let store = store_of(from.core)?;
     let backlog = read_backlog(from, None).await?;
     if store.can_select() && may_have_leftovers(&backlog, from.core) {
         return Ok(count(DelayedFilter::default().query(from).await?.rows.len()));
@@ -28,7 +30,8 @@ pub(crate) async fn count_delayed(from: Viewpoint<'_>, store: &Rc<dyn DelayedMes
 }
 
 /// The time of the first delayed message.
-pub(crate) async fn next_delayed(from: Viewpoint<'_>, store: &Rc<dyn DelayedMessageStore>) -> Result<Option<Instant>> {
+pub(crate) async fn next_delayed(from: Viewpoint<'_>) -> Result<Option<Instant>> {
+    let store = store_of(from.core)?;
     let backlog = read_backlog(from, None).await?;
     if store.can_select() && may_have_leftovers(&backlog, from.core) {
         let first = DelayedFilter { limit: Some(1.0), ..DelayedFilter::default() };
@@ -39,7 +42,8 @@ pub(crate) async fn next_delayed(from: Viewpoint<'_>, store: &Rc<dyn DelayedMess
 }
 
 /// When the broker or the store next has work. A removal that waits for its retry is due work too.
-pub(crate) async fn next_due(from: Viewpoint<'_>, store: &Rc<dyn DelayedMessageStore>) -> Result<Option<Instant>> {
+pub(crate) async fn next_due(from: Viewpoint<'_>) -> Result<Option<Instant>> {
+    let store = store_of(from.core)?;
     let backlog = read_backlog(from, None).await?;
     let own = due_in_database(from).await?;
     let stored = ask(from.core, "next", store.next()).await?;
@@ -54,38 +58,27 @@ pub(crate) async fn next_due(from: Viewpoint<'_>, store: &Rc<dyn DelayedMessageS
 fn may_have_leftovers(backlog: &Backlog, core: &Core) -> bool {
     let may_have_copy = |delayed: &Delayed| delayed.handoff.is_some_and(|row| row.replaces || row.failures > 0);
     backlog.has_removals
-        || !core.store_poller.lingering.borrow().is_empty()
+        || !store_poller(core).lingering.borrow().is_empty()
         || backlog.handoff.iter().any(may_have_copy)
 }
 
 /// The store's messages, except those that this context has dispatched without a tombstone.
-async fn selected(
-    core: &Rc<Core>,
-    store: &Rc<dyn DelayedMessageStore>,
-    filter: &DelayedFilter,
-    timeout: f64,
-) -> Result<Vec<DelayedMessage>> {
-    let mut all =
-        ask_within(core, "select", timeout, store.select(filter)).await?.ok_or_else(|| store_lacks("select"))?;
-    all.retain(|message| !core.store_poller.is_lingering(&message.message_id));
+async fn selected(core: &Rc<Core>, filter: &DelayedFilter, timeout: f64) -> Result<Vec<DelayedMessage>> {
+    let mut all = ask_within(core, "select", timeout, store_of(core)?.select(filter))
+        .await?
+        .ok_or_else(|| store_lacks("select"))?;
+    all.retain(|message| !store_poller(core).is_lingering(&message.message_id));
     Ok(all)
 }
 
 /// The message with an id, if the store has it.
-pub(crate) async fn find(
-    core: &Rc<Core>,
-    store: &Rc<dyn DelayedMessageStore>,
-    id: &str,
-) -> Result<Option<DelayedMessage>> {
-    let all = selected(core, store, &DelayedFilter::default(), LIMIT).await?;
+pub(crate) async fn find(core: &Rc<Core>, id: &str) -> Result<Option<DelayedMessage>> {
+    let all = selected(core, &DelayedFilter::default(), LIMIT).await?;
     Ok(all.into_iter().find(|message| message.message_id.eq_ignore_ascii_case(id)))
 }
 
-/// The [`list`] for a queue. It is empty without a custom store.
+/// The [`list`] for a queue.
 pub(crate) async fn list_for(from: Viewpoint<'_>, queue: &str) -> Result<Vec<DelayedMessage>> {
-    if from.core.host.delayed_store.is_none() {
-        return Ok(Vec::new());
-    }
     list(from, &of_queue(queue), PATIENCE).await
 }
 
@@ -102,8 +95,7 @@ fn of_queue(queue: &str) -> DelayedFilter {
 /// forwarder moves meanwhile is not missed. The caller drops those with a tombstone, and then applies the limit.
 pub(crate) async fn list(from: Viewpoint<'_>, filter: &DelayedFilter, timeout: f64) -> Result<Vec<DelayedMessage>> {
     let Backlog { handoff, mut wanted, .. } = read_backlog(from, Some(filter)).await?;
-    let Some(store) = &from.core.host.delayed_store else { return Ok(wanted) };
-    let mut all = selected(from.core, store, &DelayedFilter { limit: None, ..filter.clone() }, timeout).await?;
+    let mut all = selected(from.core, &DelayedFilter { limit: None, ..filter.clone() }, timeout).await?;
     // The store's copy of a message in the handoff may still have its old time.
     let is_in_handoff = |id: Uuid| handoff.iter().any(|delayed| delayed.id == id);
     all.retain(|message| is_wanted(filter, message) && !Uuid::try_parse(&message.message_id).is_ok_and(is_in_handoff));
