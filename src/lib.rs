@@ -55,14 +55,15 @@ mod context;
 mod custom_store;
 #[cfg(feature = "engine")]
 pub mod engine;
-mod features;
 mod model;
 mod outbox;
+mod remote;
 mod rules;
 mod runtime;
 mod saga;
 mod store;
 mod verbs;
+mod views;
 // Code depends on the target only here and in the `mod.rs` of `base`, `base::body`, `store`, `outbox` and `client`.
 #[cfg(all(target_arch = "wasm32", feature = "npm"))]
 mod wasm;

@@ -27,8 +27,8 @@ const COMMAND: &str = "SAVE_TYPES=1 cargo test --test boundary";
 const CONSTANTS: [(&str, &str, &str); 4] = [
     ("ERROR_QUEUE", "src/model/definitions/mod.rs", "ERROR_QUEUE"),
     ("LEASE_MS", "src/context/lease.rs", "LIFE"),
-    ("RESERVED_HEADERS", "src/model/transmission/inbound.rs", "RESERVED"),
-    ("RESERVED_HEADER_PREFIX", "src/model/transmission/inbound.rs", "RESERVED_PREFIX"),
+    ("RESERVED_HEADERS", "src/model/message.rs", "RESERVED"),
+    ("RESERVED_HEADER_PREFIX", "src/model/message.rs", "RESERVED_PREFIX"),
 ];
 
 /// The serde types by name, each with the directions that it derives.

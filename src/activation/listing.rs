@@ -7,10 +7,10 @@ use super::backoff::{EVERYWHERE, NOWHERE};
 use super::index::{Index, doubt};
 use super::phase::News;
 use crate::base::ids::text;
-use crate::features::views::Extent;
 use crate::model::delayed::run::read_ids;
 use crate::model::record::float;
 use crate::model::{RowFilter, Rows};
+use crate::views::Extent;
 
 impl Activation {
     /// Brings the index up to date.

@@ -13,14 +13,13 @@ mod attempt;
 mod backlog;
 pub(crate) mod backoff;
 mod busy;
-mod health;
+pub(crate) mod health;
 mod index;
 mod listing;
 mod phase;
 mod pool;
 mod reader;
 
-pub(crate) use self::health::first_id;
 pub(crate) use self::pool::Activation;
 
 use std::any::Any;

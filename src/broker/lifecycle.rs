@@ -4,7 +4,6 @@
 //! Suspending releases them and closes the gate in front of the store and the locks. New requests wait at the gate.
 
 use super::Broker;
-use crate::features::transmitter::keep_transmitting;
 use crate::model::Loss;
 
 impl Broker {
@@ -24,7 +23,6 @@ impl Broker {
         for tasks in self.core.background() {
             tasks.stop();
         }
-        core.transmission.close();
     }
 
     /// Call when the page runs again. Waiting calls continue, and listeners are notified that anything may have changed.
@@ -42,8 +40,6 @@ impl Broker {
             tasks.wake(true);
             tasks.start(core);
         }
-        core.transmit_by();
-        keep_transmitting(core);
         core.ask_for_roles();
         core.sources.changed.notify();
         core.publish_locally(&core.anything_changed());
@@ -63,7 +59,6 @@ impl Broker {
         for tasks in self.core.background() {
             tasks.wake(true);
         }
-        self.core.transmit_by();
         self.core.ask_for_roles();
         self.core.offer_roles();
     }

@@ -3,13 +3,12 @@
 //! This layer is a thin front for `runtime` and `features`: every verb goes through `Broker::call` and every view
 //! through `Broker::see`. It must not use `web`, `wasm` or any browser API.
 
+mod backoffs;
 mod codec;
-pub(crate) mod deliver;
 mod lifecycle;
 mod outcomes;
 mod pending;
 mod signals;
-pub(crate) mod transmit;
 pub(crate) mod verbs;
 mod views;
 
@@ -21,8 +20,6 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Error, Result};
-use crate::broker::deliver::MAX_INBOUND_CONVERSATIONS;
-use crate::features::transmitter::keep_transmitting;
 use crate::model::{Definitions, Tally, Validation};
 use crate::rules::archive::PurgeArchive;
 use crate::rules::definitions::define::Define;
@@ -48,14 +45,13 @@ pub const LOCK_TIMEOUT: f64 = 5_000.0;
 pub struct Broker {
     pub(crate) core: Rc<Core>,
     lock_timeout: f64,
-    pub(crate) max_inbound: u64,
+    /// In place of the default limit on conversations that remote brokers begin.
+    pub(crate) max_inbound: Option<u64>,
     pub(crate) size_limit: SizeLimit,
     pub(crate) staged: Rc<Staged>,
-    tally: Rc<Tally>,
+    pub(crate) tally: Rc<Tally>,
     closed: Cell<bool>,
     listeners: RefCell<Vec<u64>>,
-    /// The numbers of the routes that were added through this broker.
-    routes: RefCell<Vec<u64>>,
 }
 
 impl fmt::Debug for Broker {
@@ -77,17 +73,15 @@ impl Broker {
         for tasks in core.background() {
             tasks.start(&core);
         }
-        keep_transmitting(&core);
         Self {
             tally: core.new_tally(),
             core,
             lock_timeout: LOCK_TIMEOUT,
-            max_inbound: MAX_INBOUND_CONVERSATIONS,
+            max_inbound: None,
             size_limit: SizeLimit::default(),
             staged: Rc::default(),
             closed: Cell::new(false),
             listeners: RefCell::default(),
-            routes: RefCell::default(),
         }
     }
 
@@ -196,7 +190,6 @@ impl Broker {
             moved += more;
             problem = problem.or(failure);
         }
-        moved += self.transmit_due().await;
         problem.map_or(Ok(moved), Err)
     }
 
@@ -236,7 +229,9 @@ impl Broker {
             self.core.brokers.set(self.core.brokers.get().saturating_sub(1));
             self.core.poller.wake.notify();
         }
-        self.remove_routes();
+        if let Some(router) = self.core.router.get() {
+            router.remove_routes_of(&self.core, &self.tally);
+        }
         if !self.core.is_open() {
             for tasks in self.core.background() {
                 tasks.stop();

@@ -6,14 +6,14 @@ use uuid::Uuid;
 
 use super::Broker;
 use crate::base::{Error, Result, sort};
-use crate::features::views::outcomes::{OutcomeChanges, Outcomes, OutcomesSince};
-use crate::features::views::pending::{ListPending, PendingQuery};
-use crate::features::views::{Extent, Page};
 use crate::model::{MessageOutcome, MessageRef, OutcomeState, PendingFilter};
 use crate::rules::change_log::BeginChangeLog;
 use crate::rules::outcomes::RecordOutcome;
 use crate::runtime::call::Execute;
 use crate::runtime::view::Query;
+use crate::views::outcomes::{OutcomeChanges, Outcomes, OutcomesSince};
+use crate::views::pending::{ListPending, PendingQuery};
+use crate::views::{Extent, Page};
 
 impl Broker {
     /// Stores the outcome of a message that has ended without being enqueued, if the queue keeps outcomes. A second

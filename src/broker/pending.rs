@@ -7,16 +7,16 @@ use uuid::Uuid;
 use super::Broker;
 use crate::base::{Body, Decoded, Error, ErrorCode, Instant, Result};
 use crate::context::locks::Sharing;
-use crate::features::views::pending::{ListPending, PendingQuery};
-use crate::features::views::pending_changes::{PendingChanges, PendingSince, locked};
-use crate::features::views::pending_count::CountPending;
-use crate::features::views::{Extent, Page, Viewpoint};
 use crate::model::{PendingFilter, PendingMessage, PendingState, Resumed};
 use crate::rules::change_log::BeginChangeLog;
 use crate::runtime::call::Execute;
 use crate::runtime::view::Query;
 use crate::verbs::pending::retry_with::RetryWith;
 use crate::verbs::pending::{Action, ChangePending, Target};
+use crate::views::pending::{ListPending, PendingQuery};
+use crate::views::pending_changes::{PendingChanges, PendingSince, locked};
+use crate::views::pending_count::CountPending;
+use crate::views::{Extent, Page, Viewpoint};
 
 impl Broker {
     /// The messages of a queue that are not done: first those in the error queue, then those in the queue, then the

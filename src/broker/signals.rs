@@ -17,7 +17,7 @@ impl Broker {
         }
         if let Some(Resumed { queue: None, .. }) = notification.resumed {
             core.resume_running(&[]);
-            core.transmission.resume_running();
+            core.resume_transmissions();
         }
         if notification.is_of_commit() {
             core.note_other_context(&notification.queues);
@@ -41,7 +41,6 @@ impl Broker {
         for tasks in self.core.background() {
             tasks.stop();
         }
-        self.core.transmission.close();
         self.core.unrouted.closing.notify();
     }
 

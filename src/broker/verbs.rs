@@ -6,15 +6,15 @@ use std::rc::Rc;
 
 use super::Broker;
 use crate::base::{Instant, Result};
-use crate::features::previews;
-use crate::features::views::select::Select;
-use crate::features::views::{Extent, Page};
 use crate::model::{PendingFilter, PendingState, RowFilter, Rows};
 use crate::runtime::call::{Execute, calling};
 use crate::runtime::transaction::Transaction;
 use crate::runtime::view::Query;
 use crate::verbs::pending::Action;
 use crate::verbs::{Cancel, Reschedule};
+use crate::views::previews;
+use crate::views::select::Select;
+use crate::views::{Extent, Page};
 
 /// Moves a delayed message to the time `to`. Returns false if the message is no longer waiting.
 /// A transaction's commit fails with `Conflict` if the message has gone since this call.

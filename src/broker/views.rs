@@ -4,16 +4,16 @@ use std::rc::Rc;
 
 use super::Broker;
 use crate::base::{Instant, Result};
-use crate::features::views::archived::Archive;
-use crate::features::views::delayed::NextDue;
-use crate::features::views::endpoints::{Endpoint, EndpointFilter, Info};
-use crate::features::views::queues::Count;
-use crate::features::views::select::Select;
-use crate::features::views::stats::{BrokerStats, Stats};
-use crate::features::views::transmission::{TransmissionQueue, TransmissionRow};
-use crate::features::views::{Extent, Page};
 use crate::model::{DelayedFilter, DelayedMessage, RowFilter, Rows};
 use crate::runtime::view::Query;
+use crate::views::archived::Archive;
+use crate::views::delayed::NextDue;
+use crate::views::endpoints::{Endpoint, EndpointFilter, Info};
+use crate::views::queues::Count;
+use crate::views::select::Select;
+use crate::views::stats::{BrokerStats, Stats};
+use crate::views::transmission::{TransmissionQueue, TransmissionRow};
+use crate::views::{Extent, Page};
 
 impl Broker {
     /// The rows of a queue, every status, in queuing order.

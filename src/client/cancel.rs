@@ -8,11 +8,11 @@ use super::queue::Queue;
 use super::transaction::Transaction;
 use crate::base::Result;
 use crate::broker::Broker;
-use crate::features::previews;
-use crate::features::views::Extent;
 use crate::model::{PendingFilter, PendingState};
 use crate::verbs::pending::Action;
 use crate::verbs::redrive::FailedFilter;
+use crate::views::Extent;
+use crate::views::previews;
 
 impl Transaction {
     /// [`Queue::cancel`] in this transaction, for enqueued messages. It also finds those that the transaction has enqueued

@@ -10,8 +10,8 @@ use super::handle::Client;
 use super::id::{ConversationRef, MessageId};
 use super::list::{List, earlier};
 use super::time::{instant, millis, system_time};
-use crate::features::views::Page;
 use crate::model::{self, DEFAULT, DelayedSettings, TransactionMode};
+use crate::views::Page;
 
 /// The settings of delayed delivery, for [`ClientBuilder::delayed_delivery`](super::ClientBuilder::delayed_delivery).
 /// A circuit breaker reports to

@@ -13,11 +13,11 @@ use super::pending::PendingMessage;
 use super::queue::retry_with;
 use crate::base::Error;
 use crate::broker::Broker;
-use crate::features::views::failed::SelectFailed;
-use crate::features::views::{Extent, Page};
 use crate::model::{self, PendingState, RowFilter, Status};
 use crate::runtime::view::Query;
 use crate::verbs;
+use crate::views::failed::SelectFailed;
+use crate::views::{Extent, Page};
 
 /// Selects failed messages, for [`Client::retry_failed`] and [`Client::discard_failed`]. A [`MessageId`] converts into one.
 #[derive(Clone, Debug, Default)]

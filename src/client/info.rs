@@ -8,9 +8,9 @@ use super::handle::Client;
 use super::id::{ConversationHandle, GroupId};
 use super::list::{List, earlier};
 use super::time::system_time;
-use crate::features::views::Page;
-use crate::features::views::endpoints::{Endpoint, EndpointFilter};
 use crate::model::State;
+use crate::views::Page;
+use crate::views::endpoints::{Endpoint, EndpointFilter};
 
 /// How far one end of a conversation has come. The names are those of SQL Server's Service Broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

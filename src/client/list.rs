@@ -16,7 +16,7 @@ use super::error::Result;
 use super::time::instant;
 use crate::base::Instant;
 use crate::broker::Broker;
-use crate::features::views::{Extent, Page};
+use crate::views::{Extent, Page};
 
 /// A list of `T`s that may be long. `F` says which filters it has. Set them before you read it. Each one
 /// narrows the list, so two that contradict each other leave it empty.

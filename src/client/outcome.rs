@@ -16,8 +16,8 @@ use super::pending::Filter;
 use super::platform;
 use super::time::system_time;
 use crate::base::Error;
-use crate::features::views::Page;
 use crate::model::{self, MessageOutcome};
+use crate::views::Page;
 
 /// After so many milliseconds without an outcome, a call checks that its message exists. That scans the queue.
 const GRACE: f64 = 1_000.0;

@@ -27,9 +27,9 @@ use super::variant;
 use super::watch::{self, Watch};
 use super::worker::{Worker, WorkerBuilder};
 use crate::base::ErrorCode;
-use crate::features::views::Page;
 use crate::model::{Definitions, QueueOptions};
 use crate::rules::definitions::define::Define;
+use crate::views::Page;
 
 /// The options of a [`Queue`]. They are stored, and one that is not given keeps its stored value.
 #[derive(Debug)]

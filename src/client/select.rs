@@ -11,9 +11,9 @@ use super::queue::Queue;
 use super::service::Service;
 use super::time::instant;
 use super::transaction::Transaction;
-use crate::features::views::Page;
 use crate::model::record::float;
 use crate::model::{self, Rows, Status};
+use crate::views::Page;
 
 /// The filters of a [`List`] of [`Row`]s.
 #[derive(Clone, Debug, Default)]

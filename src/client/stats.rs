@@ -7,8 +7,8 @@ use super::error::Result;
 use super::handle::Client;
 use super::info::ConversationState;
 use super::time::system_time;
-use crate::features::views::stats::BrokerStats;
 use crate::model::State;
+use crate::views::stats::BrokerStats;
 
 /// What a client has done since it was opened, and what its database holds now. See [`Client::stats`].
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -163,7 +163,7 @@ impl TestClock {
     async fn poll(&self, attached: &Attached, client: &Rc<Connection>) -> bool {
         // This part calls no code of the application, so it always ends.
         let Ok((moved, None)) = client.run(async |broker| broker.poll_due().await).await else { return false };
-        let has_more = client.core.host.delayed_store.is_some() || !client.core.transmission.routes().is_empty();
+        let has_more = client.core.host.delayed_store.is_some() || !client.core.routes.names.borrow().is_empty();
         if !has_more || attached.poll.borrow().clone().is_some_and(|poll| poll.now_or_never().is_none()) {
             return moved > 0;
         }

@@ -12,8 +12,8 @@ use super::id::{ConversationHandle, ConversationRef};
 use super::list::List;
 use super::message::{DialogEvent, event};
 use super::time::system_time;
-use crate::features::views::Page;
-use crate::features::views::transmission::TransmissionRow;
+use crate::views::Page;
+use crate::views::transmission::TransmissionRow;
 
 /// A message that was sent and has not reached its queue. See [`Client::transmission_queue`].
 #[derive(Clone, Debug)]

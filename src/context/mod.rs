@@ -9,8 +9,7 @@ pub(crate) mod host;
 pub(crate) mod lease;
 pub(crate) mod locks;
 mod places;
-pub(crate) mod route;
-pub(crate) mod route_claims;
+pub(crate) mod routes;
 pub(crate) mod skips;
 pub(crate) mod stamp_ages;
 #[cfg(test)]
@@ -28,7 +27,7 @@ use crate::context::host::Host;
 use crate::context::lease::Leases;
 use crate::context::locks::Sharing;
 use crate::context::places::Places;
-use crate::context::route::Transmission;
+use crate::context::routes::Routes;
 use crate::context::skips::Skips;
 use crate::context::stamp_ages::StampAges;
 use crate::context::warnings::Warnings;
@@ -56,7 +55,7 @@ pub(crate) struct Context {
     pub(crate) staging_clock: OnceCell<Box<dyn Fn() -> Instant>>,
     /// The calls of `cancel` that a relay has found in the future, each with the staging clock when it last did.
     pub(crate) future_cancels: RefCell<Vec<((u64, Instant), Instant)>>,
-    pub(crate) transmission: Transmission,
+    pub(crate) routes: Routes,
     pub(crate) warnings: Warnings,
     /// An unreadable record that a verb skipped. The runtime repairs it after the call.
     pub(crate) passed_over: RefCell<Option<Error>>,
@@ -90,7 +89,7 @@ impl Context {
             stamp_ages: StampAges::default(),
             staging_clock: OnceCell::new(),
             future_cancels: RefCell::default(),
-            transmission: Transmission::default(),
+            routes: Routes::default(),
             warnings: Warnings::default(),
             passed_over: RefCell::default(),
             catalog: RefCell::new(Rc::new(catalog)),

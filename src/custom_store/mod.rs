@@ -27,13 +27,13 @@ use futures_util::future::LocalBoxFuture;
 use self::state::{Job, StorePoller};
 use crate::base::{BreakerState, Error, Instant};
 use crate::context::election::Election;
-use crate::features::views::Viewpoint;
 use crate::model::{DelayedFilter, DelayedMessage};
 use crate::runtime::breakers::Operation;
 use crate::runtime::call::Execute;
 use crate::runtime::core::Core;
 use crate::runtime::subjects::{Background, DelayedBackend, Reply};
 use crate::runtime::transaction::Transaction;
+use crate::views::Viewpoint;
 
 pub(crate) fn backend() -> Rc<dyn DelayedBackend> {
     Rc::<StorePoller>::default()

@@ -5,11 +5,11 @@ use std::rc::Rc;
 use super::state::store_poller;
 use super::views::{in_handoff, list_for};
 use crate::base::{Error, ErrorCode, Result};
-use crate::features::views::Viewpoint;
 use crate::model::{DelayedMessage, Thrown};
 use crate::rules::delayed::handoff::{all_names, read_name};
 use crate::runtime::core::Core;
 use crate::store::{Direction, Mode, StoreName};
+use crate::views::Viewpoint;
 
 /// A queue's messages in the handoff and the custom store. If the store fails, this fails too, unless no message of the
 /// queue is known to be there. Another device may still have stored one, so the failure is then reported.

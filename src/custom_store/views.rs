@@ -7,13 +7,13 @@ use uuid::Uuid;
 use super::calls::{LIMIT, ask, ask_within};
 use super::state::{store_of, store_poller};
 use crate::base::{Instant, Result};
-use crate::features::views::delayed::{due_in_database, next_in_database};
-use crate::features::views::handoff::{Backlog, is_wanted, read_backlog};
-use crate::features::views::{View, Viewpoint};
 use crate::model::message::count;
 use crate::model::{Delayed, DelayedFilter, DelayedMessage};
 use crate::runtime::core::Core;
 use crate::verbs::errors::store_lacks;
+use crate::views::delayed::{due_in_database, next_in_database};
+use crate::views::handoff::{Backlog, is_wanted, read_backlog};
+use crate::views::{View, Viewpoint};
 
 /// Milliseconds that `pending` and `cancel` wait for the store. They can often answer without it, and a user is waiting.
 const PATIENCE: f64 = 8_000.0;

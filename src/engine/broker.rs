@@ -6,12 +6,6 @@ use crate::base::{Error, ErrorCode, Instant, Result, Value};
 use crate::broker::Broker;
 use crate::context::host::Host;
 use crate::custom_store;
-use crate::features::views::delayed::{CountDelayed, NextDelayed};
-use crate::features::views::failed::SelectFailed;
-use crate::features::views::groups::{ConversationGroup, Groups};
-use crate::features::views::queues::{QueueInfo, Queues};
-use crate::features::views::select::Select;
-use crate::features::views::{Extent, Page};
 use crate::model::{MessageOutcome, PendingFilter, QueueOptions, RowFilter, RowQuery, Rows, ServiceChange};
 use crate::outbox::verb::{Origin, Relay, Relayed, Staged, StagedRecord, Step, commit_relay};
 use crate::rules::resume::Resume;
@@ -21,6 +15,12 @@ use crate::runtime::wait_for::wait_for;
 use crate::verbs::FailedFilter;
 use crate::verbs::alter::{AlterQueue, AlterService};
 use crate::verbs::receive::check_timeout;
+use crate::views::delayed::{CountDelayed, NextDelayed};
+use crate::views::failed::SelectFailed;
+use crate::views::groups::{ConversationGroup, Groups};
+use crate::views::queues::{QueueInfo, Queues};
+use crate::views::select::Select;
+use crate::views::{Extent, Page};
 use crate::work::{Ran, Then, Wait, typed};
 
 impl Broker {
@@ -62,7 +62,7 @@ impl Broker {
     /// Sets the limit, per queue, on unfinished conversations that remote brokers began.
     #[must_use]
     pub fn with_max_inbound_conversations(mut self, max: u64) -> Self {
-        self.max_inbound = max;
+        self.max_inbound = Some(max);
         self
     }
 

@@ -9,9 +9,6 @@ use uuid::Uuid;
 use crate::base::{Body, Instant, Result};
 use crate::broker::Broker;
 use crate::broker::verbs::reschedule;
-use crate::features::views::pending::{ListPending, PendingQuery};
-use crate::features::views::queues::Count;
-use crate::features::views::{Extent, Page};
 use crate::model::{Delay, OutgoingMessage, PendingFilter, PendingMessage, RowFilter, Rows};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Execute, begin_dialog, calling};
@@ -25,6 +22,9 @@ use crate::verbs::{
     BeginDialog, BeginTimer, ConversationInfo, Destination, End, EndOptions, EndResult, Enqueue, EnqueueOptions, Move,
     ReceiveOptions, Send, TimerOptions,
 };
+use crate::views::pending::{ListPending, PendingQuery};
+use crate::views::queues::Count;
+use crate::views::{Extent, Page};
 
 /// The options of `SEND`.
 #[derive(Default)]

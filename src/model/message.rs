@@ -351,3 +351,12 @@ pub mod system {
         matches!(name, END_DIALOG | ERROR | DIALOG_TIMER)
     }
 }
+
+/// The header names, and the prefix, that are reserved for the error queue.
+const RESERVED: [&str; 4] = ["FailedQ", "TimeOfFailure", "ProcessingEndpoint", "Retries"];
+
+const RESERVED_PREFIX: &str = "ExceptionInfo.";
+
+pub(crate) fn is_reserved_header(name: &str) -> bool {
+    RESERVED.contains(&name) || name.starts_with(RESERVED_PREFIX)
+}

@@ -93,7 +93,7 @@ fn transmit(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, ad
     let now = work.now;
     let (handle, far) = (conversation.handle(role), Rc::clone(conversation.service(role.other())));
     let sender = conversation.require_side_mut(role)?;
-    if sender.outgoing.is_none() && !work.context.transmission.leads_to(&far) {
+    if sender.outgoing.is_none() && !work.context.routes.leads_to(&far) {
         // Report it once, so that a misspelt service name is noticed.
         let reason = format!("There is no service \"{far}\" here, and this context has no route to it.");
         work.changes.notification.unsent.push((handle, reason.into()));

@@ -20,7 +20,7 @@ use crate::runtime::reserve::Reserve;
 use crate::runtime::right_of_way::Ways;
 use crate::runtime::speculation::Speculation;
 use crate::runtime::staged::Sources;
-use crate::runtime::subjects::DelayedBackend;
+use crate::runtime::subjects::{DelayedBackend, Router};
 use crate::runtime::transaction::Transaction;
 use crate::runtime::unrouted::Unrouted;
 use crate::runtime::upgrade::Upgrade;
@@ -63,6 +63,9 @@ pub(crate) struct Core {
     pub(crate) unrouted: Unrouted,
     pub(crate) sources: Sources,
     pub(crate) delayed_backend: OnceCell<Rc<dyn DelayedBackend>>,
+    pub(crate) router: OnceCell<Rc<dyn Router>>,
+    /// The roles whose leaders have not answered a ping, with the time of the first unanswered one.
+    pub(crate) silent: RefCell<Vec<(Rc<str>, Instant)>>,
     /// How many brokers are open.
     pub(crate) brokers: Cell<u32>,
     pub(crate) closed: Cell<bool>,
@@ -119,6 +122,8 @@ impl Core {
             unrouted: Unrouted::default(),
             sources,
             delayed_backend: OnceCell::new(),
+            router: OnceCell::new(),
+            silent: RefCell::default(),
             brokers: Cell::new(0),
             closed: Cell::new(false),
             transactions: RefCell::default(),

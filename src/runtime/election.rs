@@ -120,7 +120,7 @@ impl Core {
             return;
         }
         self.publish_election(role, RoleKind::Ping);
-        let (silent, now) = (&self.transmission.silent, self.host.pulse.clock.now());
+        let (silent, now) = (&self.silent, self.host.pulse.clock.now());
         let since = silent.borrow().iter().find(|(name, _)| *name == role.name).map(|(_, since)| *since);
         let Some(since) = since else { return silent.borrow_mut().push((Rc::clone(&role.name), now)) };
         if (now - since).abs() < PING_TIMEOUT {
@@ -136,7 +136,7 @@ impl Core {
     }
 
     fn end_silence(&self, role: &str) {
-        self.transmission.silent.borrow_mut().retain(|(name, _)| **name != *role);
+        self.silent.borrow_mut().retain(|(name, _)| **name != *role);
     }
 
     /// Ends the term of the role, if any, whose lock another context has stolen.
@@ -146,13 +146,12 @@ impl Core {
             for tasks in self.background() {
                 tasks.on_role_lost();
             }
-            self.transmission.notify();
         }
     }
 
     /// The roles that this context can have.
     fn roles(&self) -> Vec<Rc<Election>> {
-        self.background().iter().flat_map(|tasks| tasks.roles()).chain(self.transmission.roles()).collect()
+        self.background().iter().flat_map(|tasks| tasks.roles()).collect()
     }
 
     /// Asks hidden leaders to hand over the roles that this context waits for, if it is visible.
@@ -201,7 +200,6 @@ impl Core {
                     for tasks in self.background() {
                         tasks.on_role_lost();
                     }
-                    self.transmission.notify();
                 }
                 RoleKind::Ping if role.is_held() => self.publish_election(role, RoleKind::Pong),
                 RoleKind::Wanted | RoleKind::Ping | RoleKind::Pong => {}

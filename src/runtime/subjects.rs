@@ -7,7 +7,7 @@ use futures_util::future::LocalBoxFuture;
 
 use crate::base::{BreakerState, Error, Instant, Result};
 use crate::context::election::Election;
-use crate::model::{DelayedFilter, DelayedMessage, DelayedMessageStore, PendingState};
+use crate::model::{DelayedFilter, DelayedMessage, DelayedMessageStore, PendingState, Tally};
 use crate::runtime::breakers::Operation;
 use crate::runtime::call::Execute;
 use crate::runtime::core::Core;
@@ -68,12 +68,21 @@ pub(crate) trait DelayedBackend: Background {
     fn next_due<'a>(&self, from: Viewpoint<'a>) -> Reply<'a, Option<Instant>>;
 }
 
+/// The way to the services that are not local.
+pub(crate) trait Router: Background {
+    fn resume_running(&self);
+
+    /// The broker with this tally has closed.
+    fn remove_routes_of(&self, core: &Core, tally: &Rc<Tally>);
+}
+
 /// The application's store, and the function that makes its backend. Only a program that has a store links that.
 pub(crate) type CustomStore = (Rc<dyn DelayedMessageStore>, fn() -> Rc<dyn DelayedBackend>);
 
 impl Core {
     pub(crate) fn background(&self) -> Vec<Rc<dyn Background>> {
-        self.delayed_backend.get().map(|backend| -> Rc<dyn Background> { backend.clone() }).into_iter().collect()
+        let backend = self.delayed_backend.get().map(|backend| -> Rc<dyn Background> { backend.clone() });
+        backend.into_iter().chain(self.router.get().map(|router| -> Rc<dyn Background> { router.clone() })).collect()
     }
 }
 

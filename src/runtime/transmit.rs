@@ -1,4 +1,4 @@
-//! Commits the steps of transmission, and resets back-offs. The transmitter itself is in `features::transmitter`.
+//! What every context does for transmission, also one without a route: it resets the stored back-offs.
 
 use std::rc::Rc;
 
@@ -7,25 +7,26 @@ use crate::model::Services;
 use crate::runtime::call::calling;
 use crate::runtime::core::Core;
 use crate::store::Key;
-use crate::verbs::transmit::reset_backoff::ResetBackoff;
+use crate::verbs::reset_backoff::ResetBackoff;
 
 impl Core {
     /// Signals to the transmitters that there may be something to send.
     pub(crate) fn transmit_by(&self) {
-        self.transmission.want();
+        if let Some(router) = self.router.get() {
+            router.wake(false);
+        }
+    }
+
+    /// The transport calls in flight skip their back-off if they fail.
+    pub(crate) fn resume_transmissions(&self) {
+        if let Some(router) = self.router.get() {
+            router.resume_running();
+        }
     }
 
     /// Makes failed transmissions due at once, in whichever context transmits them.
     pub(crate) async fn reset_backoffs(self: &Rc<Self>) -> Result<()> {
         self.reset_backoffs_of(None).await
-    }
-
-    /// Makes a route resend the messages that were accepted but not acknowledged.
-    pub(crate) async fn offer_again(self: &Rc<Self>, number: u64) -> Result<()> {
-        let routes = self.transmission.routes();
-        let Some(route) = routes.iter().find(|route| route.number == number) else { return Ok(()) };
-        route.wake_ups.offers.update(|count| count + 1);
-        self.reset_backoffs_of(Some(self.transmission.services(route))).await
     }
 
     /// Goes through all conversations, a page at a time. `None` resets back-offs; `Some` resends what was accepted for

@@ -41,7 +41,7 @@ impl Core {
             let watched = self.unrouted.watched.borrow();
             let is_new = watched.len() < WATCHED && !watched.contains(service);
             drop(watched);
-            if is_new && self.warnings.log.get().is_some() && !self.transmission.leads_to(service) {
+            if is_new && self.warnings.log.get().is_some() && !self.routes.leads_to(service) {
                 self.watch(Rc::clone(service), Rc::clone(handle));
             }
         }
@@ -49,7 +49,7 @@ impl Core {
 
     fn watch(self: &Rc<Self>, service: Rc<str>, handle: Rc<str>) {
         self.unrouted.watched.borrow_mut().push(Rc::clone(&service));
-        self.transmission.elsewhere.borrow_mut().retain(|other| *other != service);
+        self.routes.elsewhere.borrow_mut().retain(|other| *other != service);
         self.publish_routed(&service, RoleKind::Ping);
         // A test's clock may stand still, or run ahead.
         let grace = select(self.host.timer.sleep(GRACE), self.host.pulse.timer.sleep(GRACE));
@@ -72,8 +72,8 @@ impl Core {
         let Some(service) = message.role.strip_prefix(ASKED) else { return };
         let is_watched = self.unrouted.watched.borrow().iter().any(|other| **other == *service);
         match message.kind {
-            RoleKind::Ping if self.transmission.leads_to(service) => self.publish_routed(service, RoleKind::Pong),
-            RoleKind::Pong if is_watched => self.transmission.elsewhere.borrow_mut().push(service.into()),
+            RoleKind::Ping if self.routes.leads_to(service) => self.publish_routed(service, RoleKind::Pong),
+            RoleKind::Pong if is_watched => self.routes.elsewhere.borrow_mut().push(service.into()),
             _ => {}
         }
     }

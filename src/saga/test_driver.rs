@@ -5,10 +5,10 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 
-use crate::activation::{Activation, Call, Evidence, Failed, Handled, Handler, Stored, Verdict, first_id};
+use crate::activation::health::first_id;
+use crate::activation::{Activation, Call, Evidence, Failed, Handled, Handler, Stored, Verdict};
 use crate::base::{Body, Error, Instant, Result, Value};
 use crate::broker::Broker;
-use crate::features::views::Extent;
 use crate::model::{Assessment, Failure, FailureKind, Report, Thrown};
 use crate::runtime::call::Execute;
 use crate::runtime::transaction::Transaction;
@@ -17,6 +17,7 @@ use crate::saga;
 use crate::saga::runs::{RunFilter, Runs};
 use crate::saga::verbs::{ChangeRun, DefineSaga, RunAction, RunChange};
 use crate::saga::{EventKind, Plan, PlannedStep, RunState, SagaRun, Task};
+use crate::views::Extent;
 
 /// A run.
 #[derive(Debug)]

@@ -19,8 +19,8 @@ impl Verb for WhyUnrouted {
         let Some((conversation, role)) = work.find(&self.0)? else { return Ok(None) };
         let service = conversation.service(role.other());
         let outgoing = conversation.side(role).and_then(|side| side.outgoing.as_ref());
-        let transmission = &work.context.transmission;
-        let is_routed = transmission.leads_to(service) || transmission.elsewhere.borrow().contains(service);
+        let routes = &work.context.routes;
+        let is_routed = routes.leads_to(service) || routes.elsewhere.borrow().contains(service);
         if is_routed || outgoing.is_none_or(|outgoing| outgoing.handed > 0) || is_local(work, &conversation)? {
             return Ok(None);
         }
@@ -36,8 +36,8 @@ impl Verb for WhyUnrouted {
 
 /// The service or route whose name is the fewest edits away, if those change at most a third of `wrong`.
 pub(crate) fn similar(work: &Work<'_>, wrong: &str) -> Option<Rc<str>> {
-    let routes = work.context.transmission.routes();
-    let names = work.catalog.services.keys().chain(routes.iter().map(|route| &route.name));
+    let routes = work.context.routes.names.borrow();
+    let names = work.catalog.services.keys().chain(routes.iter());
     let lower = wrong.to_ascii_lowercase();
     let distance = |name: &str| strsim::osa_distance(&lower, &name.to_ascii_lowercase());
     let best = names.filter(|name| ***name != *wrong).min_by_key(|name| distance(name));

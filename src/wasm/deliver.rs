@@ -11,9 +11,9 @@ use super::error::{checked, promise};
 use super::input;
 use super::transport::RawEnvelope;
 use crate::base::Result;
-use crate::model::transmission::inbound::GivenBody;
-use crate::model::{Acknowledgement, GivenEnvelope};
-use crate::verbs::{DeliverContext, Delivery};
+use crate::remote::deliver::delivery::{DeliverContext, Delivery};
+use crate::remote::envelope::Acknowledgement;
+use crate::remote::inbound::{GivenBody, GivenEnvelope};
 use crate::web::convert::{Opaque, read, write};
 
 #[wasm_bindgen]

@@ -8,8 +8,8 @@ use wasm_bindgen::prelude::*;
 use super::broker::RawBroker;
 use super::error::{checked, promise};
 use super::{input, output};
-use crate::features::views::inspection::{GroupStates, Inspect};
 use crate::verbs::pending::Action;
+use crate::views::inspection::{GroupStates, Inspect};
 use crate::web::convert::{read, write};
 
 #[wasm_bindgen]

@@ -6,13 +6,13 @@ use wasm_bindgen::JsValue;
 
 use super::rows::Batch;
 use crate::base::{Body, Result, Value};
-use crate::features::views::Page;
-use crate::features::views::outcomes::OutcomeChanges;
-use crate::features::views::stats::BrokerStats;
 use crate::model::record::float;
 use crate::model::stats::Counts;
 use crate::model::{MessageOutcome, Rows, State};
 use crate::verbs::receive::Received;
+use crate::views::Page;
+use crate::views::outcomes::OutcomeChanges;
+use crate::views::stats::BrokerStats;
 use crate::web::convert::{Opaque, write};
 
 pub(super) fn received(Received { rows, .. }: Received) -> Result<JsValue> {

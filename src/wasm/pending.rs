@@ -12,11 +12,11 @@ use super::error::promise;
 use super::input;
 use super::rows::{RawObstacles, RawPending};
 use crate::base::Result;
-use crate::features::views::Page;
 use crate::model::PendingMessage;
 use crate::model::change_log::Changed;
 use crate::model::record::float;
 use crate::runtime::core::Core;
+use crate::views::Page;
 use crate::web::convert::{Opaque, write};
 
 /// The most messages that are converted in one task.

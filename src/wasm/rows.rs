@@ -6,7 +6,6 @@ use std::rc::Rc;
 use serde::Serialize;
 
 use super::history::RawHistory;
-use crate::features::views::transmission::Unsent;
 use crate::model::archive::DropCause;
 use crate::model::columns::Column;
 use crate::model::history::Outage;
@@ -14,6 +13,7 @@ use crate::model::record::float;
 use crate::model::{
     Awaited, DEFAULT, DelayedMessage, FailedAt, Obstacles, PendingMessage, PendingState, Precedents, Reason, Rows,
 };
+use crate::views::transmission::Unsent;
 use crate::web::convert::Opaque;
 
 /// Consecutive rows as one object of columns, which is cheaper to pass than one object per row. The package expands it.

@@ -10,11 +10,11 @@ use super::broker::position;
 use super::error::{promise, to_js};
 use super::{input, output};
 use crate::base::{ErrorCode, Result};
-use crate::features::previews;
 use crate::model::record::float;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::get_conversation_group::GetConversationGroup;
 use crate::verbs::pending::Action;
+use crate::views::previews;
 use crate::web::convert::{read_or_default, write};
 
 /// A transaction.

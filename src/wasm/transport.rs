@@ -10,8 +10,10 @@ use super::history::{self, FailureHeaders, RawHistory};
 use super::{given, input};
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Result};
+use crate::model::History;
 use crate::model::record::float;
-use crate::model::{History, MessageEnvelope, Refusal, Reply, SendResult, Sending, Transport};
+use crate::remote::envelope::MessageEnvelope;
+use crate::remote::transport::{Refusal, Reply, SendResult, Sending, Transport};
 use crate::web::convert::{Opaque, read, write};
 
 /// The package's wrapper around the transport. It checks arguments and results.

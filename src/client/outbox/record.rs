@@ -7,10 +7,11 @@ use uuid::Uuid;
 use crate::base::{Body, Error, ErrorCode, Result, Value};
 use crate::client::platform::format;
 use crate::client::remote::validation::validate;
-use crate::model::{Catalog, Delay, OutgoingMessage, Thrown, Verdict};
+use crate::model::{Catalog, Delay, OutgoingMessage, Thrown};
 use crate::outbox::Prepared;
 use crate::outbox::record::{self, CANCEL, PLAIN, Record, SEND, WITH_AFTER, cancel_time, staging_time};
 use crate::outbox::verb::Step;
+use crate::remote::inbound::Verdict;
 use crate::verbs::{Enqueue, EnqueueOptions, Send};
 use crate::web::convert::Opaque;
 

@@ -16,10 +16,11 @@ use crate::client::connection::Connection;
 use crate::client::error::Result;
 use crate::client::handle::Client;
 use crate::client::platform::format;
+use crate::model::Definitions;
 use crate::model::message::system;
-use crate::model::transmission::inbound::GivenBody;
-use crate::model::{Definitions, GivenEnvelope, Verdict};
-use crate::verbs::{self, DeliverContext};
+use crate::remote;
+use crate::remote::deliver::delivery::DeliverContext;
+use crate::remote::inbound::{GivenBody, GivenEnvelope, Verdict};
 
 const MAX_ENVELOPES: usize = 10_000;
 /// The bytes that the devalue bodies of one call may expand to.
@@ -142,14 +143,14 @@ fn given_body(broker: &Broker, envelope: &Json, encoded: Option<&Json>, room: &m
     }
 }
 
-fn delivery(delivery: verbs::Delivery) -> Delivery {
+fn delivery(delivery: remote::Delivery) -> Delivery {
     match delivery {
-        verbs::Delivery::Stored(stored) => Delivery::Stored { acknowledgement: stored.map(Acknowledgement::new) },
-        verbs::Delivery::Repeated(stored) => Delivery::Repeated { acknowledgement: stored.map(Acknowledgement::new) },
-        verbs::Delivery::Later { after, reason } => {
+        remote::Delivery::Stored(stored) => Delivery::Stored { acknowledgement: stored.map(Acknowledgement::new) },
+        remote::Delivery::Repeated(stored) => Delivery::Repeated { acknowledgement: stored.map(Acknowledgement::new) },
+        remote::Delivery::Later { after, reason } => {
             Delivery::Later { after: after.and_then(millis::duration), reason: reason.to_string() }
         }
-        verbs::Delivery::Refused { reason, reply } => {
+        remote::Delivery::Refused { reason, reply } => {
             // An Error has a code and a description, which can always be encoded.
             let reply = reply.and_then(|error| MessageEnvelope::new(&error).ok()).map(Box::new);
             Delivery::Refused { reason: reason.to_string(), reply }

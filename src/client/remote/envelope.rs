@@ -13,8 +13,8 @@ use crate::base::ErrorCode;
 use crate::client::body::{decode, headers};
 use crate::client::error::{ClientError, Result};
 use crate::client::id::MessageId;
-use crate::model;
 use crate::model::message::system;
+use crate::{model, remote};
 
 /// What travels between two brokers. As JSON, it is what the npm package sends and accepts.
 ///
@@ -84,7 +84,7 @@ pub struct MessageEnvelope {
 }
 
 impl MessageEnvelope {
-    pub(super) fn new(message: &model::MessageEnvelope) -> Result<Self, Problem> {
+    pub(super) fn new(message: &remote::MessageEnvelope) -> Result<Self, Problem> {
         let (body_encoding, body) = wire_body::encode(&message.body)?;
         Ok(Self {
             v: VERSION,
@@ -152,7 +152,7 @@ pub struct Acknowledgement {
 }
 
 impl Acknowledgement {
-    pub(super) fn new(stored: model::Acknowledgement) -> Self {
+    pub(super) fn new(stored: remote::Acknowledgement) -> Self {
         Self {
             v: VERSION,
             kind: AcknowledgementKind::Acknowledgement,

@@ -13,7 +13,7 @@ use crate::client::error::Result;
 use crate::client::handle::Client;
 use crate::client::platform;
 use crate::client::signals::{Latch, unless};
-use crate::model;
+use crate::remote;
 
 impl Client {
     /// Sends the messages for the remote `service` through `transport`. The service "*" stands for all that have no
@@ -38,7 +38,7 @@ impl Client {
 pub struct RouteBuilder {
     connection: Rc<Connection>,
     service: String,
-    transport: Rc<dyn model::Transport>,
+    transport: Rc<dyn remote::Transport>,
     batch: u32,
 }
 

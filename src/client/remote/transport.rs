@@ -15,8 +15,10 @@ use crate::client::body::encode;
 use crate::client::connection::Connection;
 use crate::client::signals::unless;
 use crate::client::time::millis;
-use crate::features::transmitter::CALL;
-use crate::model::{self, Refusal, Verdict};
+use crate::remote::inbound::Verdict;
+use crate::remote::transmitter::CALL;
+use crate::remote::transport::Refusal;
+use crate::{model, remote};
 
 /// Why a transport could not send. `?` converts any error, and `.into()` a text.
 pub type TransportError = Box<dyn std::error::Error>;
@@ -48,8 +50,8 @@ pub(super) struct Adapter<T> {
     pub(super) connection: Weak<Connection>,
 }
 
-impl<T: Transport> model::Transport for Adapter<T> {
-    fn send(&self, messages: Vec<model::MessageEnvelope>, _: model::History) -> model::Sending {
+impl<T: Transport> remote::Transport for Adapter<T> {
+    fn send(&self, messages: Vec<remote::MessageEnvelope>, _: model::History) -> remote::Sending {
         let transport = Rc::clone(&self.transport);
         let connection = Weak::clone(&self.connection);
         // The engine's own limit is in real time.
@@ -78,7 +80,7 @@ impl<T: Transport> model::Transport for Adapter<T> {
 /// Sends the messages before the first that can't be encoded. That one is refused when it comes first.
 async fn send(
     transport: &impl Transport,
-    messages: &[model::MessageEnvelope],
+    messages: &[remote::MessageEnvelope],
 ) -> Result<Vec<SendResult>, TransportError> {
     let mut envelopes = Vec::new();
     for message in messages {
@@ -97,16 +99,16 @@ async fn send(
     Ok(results)
 }
 
-fn for_engine(broker: &Broker, result: SendResult) -> model::SendResult {
+fn for_engine(broker: &Broker, result: SendResult) -> remote::SendResult {
     match result {
-        SendResult::Acknowledged { up_to, from_broker, reply } => model::SendResult::Acknowledged {
+        SendResult::Acknowledged { up_to, from_broker, reply } => remote::SendResult::Acknowledged {
             up_to,
             from_broker: from_broker.map(Into::into),
             reply: reply.map(|reply| checked_reply(broker, reply)),
         },
-        SendResult::Accepted { retry_after } => model::SendResult::Accepted(retry_after.map_or(60_000.0, millis)),
+        SendResult::Accepted { retry_after } => remote::SendResult::Accepted(retry_after.map_or(60_000.0, millis)),
         SendResult::Retry { after, reason } => {
-            model::SendResult::Retry { after: after.map(millis), reason: reason.into() }
+            remote::SendResult::Retry { after: after.map(millis), reason: reason.into() }
         }
         SendResult::Refused { code, description, then } => {
             let ends = then == AfterRefusal::End;
@@ -114,15 +116,15 @@ fn for_engine(broker: &Broker, result: SendResult) -> model::SendResult {
             let headers = vec![(model::RETRY_KEY, text(broker.core.host.ids.uuid()))];
             let refusal = Refusal { code: code.into(), description: description.into(), ends, headers };
             if then == AfterRefusal::Hold {
-                model::SendResult::Held(refusal)
+                remote::SendResult::Held(refusal)
             } else {
-                model::SendResult::Refused(refusal)
+                remote::SendResult::Refused(refusal)
             }
         }
     }
 }
 
-fn checked_reply(broker: &Broker, Reply { message_type, body }: Reply) -> model::Reply {
+fn checked_reply(broker: &Broker, Reply { message_type, body }: Reply) -> remote::Reply {
     let (body, verdict) = match body.as_ref().map_or(Ok(Body::none()), encode) {
         Ok(body) => {
             let verdict = verdict(broker, &message_type, &body);
@@ -134,5 +136,5 @@ fn checked_reply(broker: &Broker, Reply { message_type, body }: Reply) -> model:
         Verdict::Fine => None,
         Verdict::Invalid(problem) | Verdict::Unchecked(problem) => Some(problem),
     };
-    model::Reply { message_type: message_type.into(), body, problem }
+    remote::Reply { message_type: message_type.into(), body, problem }
 }

@@ -2,7 +2,8 @@
 
 use super::wire_body::to_json;
 use crate::base::Value;
-use crate::model::{Validation, Verdict};
+use crate::model::Validation;
+use crate::remote::inbound::Verdict;
 
 /// `owner` is the message type or the queue that has the validation.
 pub(in crate::client) fn validate(owner: &str, validation: Validation, body: &Value) -> Verdict {

@@ -14,7 +14,7 @@ use crate::client::format_rules::{MAX_SAFE_INTEGER, WORD, deeper};
 use crate::client::shape::Shape;
 use crate::model::message::count;
 use crate::model::record::float;
-use crate::model::transmission::inbound::MAX_BYTES;
+use crate::remote::inbound::MAX_BYTES;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

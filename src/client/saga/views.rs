@@ -14,11 +14,11 @@ use crate::client::error::{ClientError, Result};
 use crate::client::list::List;
 use crate::client::live::{Live, Source};
 use crate::client::platform;
-use crate::features::views::Page;
 use crate::model::lane::result_subject;
 use crate::runtime::view::Query;
 use crate::saga::runs::{self, Runs};
 use crate::saga::{RunState, SagaRun};
+use crate::views::Page;
 
 /// The filters of [`Saga::list`].
 #[derive(Clone, Debug, Default)]

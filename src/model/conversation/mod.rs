@@ -27,7 +27,7 @@ pub(crate) mod record;
 pub(crate) mod reorder;
 mod state;
 
-pub(crate) use outgoing::Outgoing;
+pub(crate) use outgoing::{Outgoing, Services};
 pub use state::State;
 
 use std::rc::Rc;

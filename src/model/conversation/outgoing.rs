@@ -146,3 +146,20 @@ impl Outgoing {
         Ok(Some(outgoing))
     }
 }
+
+/// The remote services that a route is for.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Services {
+    One(Rc<str>),
+    /// All that have no route of their own here.
+    AllBut(Vec<Rc<str>>),
+}
+
+impl Services {
+    pub(crate) fn has(&self, service: &str) -> bool {
+        match self {
+            Self::One(one) => **one == *service,
+            Self::AllBut(others) => others.iter().all(|other| **other != *service),
+        }
+    }
+}

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::base::browser::cast;
 use crate::base::ids::{is_id, text};
 use crate::base::{Body, Error, ErrorCode, Instant, Result, Value};
-use crate::model::transmission::inbound::is_reserved_header;
+use crate::model::message::is_reserved_header;
 use crate::model::{DEFAULT, Delay, Dependency, OutgoingMessage, Thrown};
 use crate::outbox::verb::{Staged, StagedRecord, Step};
 use crate::verbs::EnqueueOptions;

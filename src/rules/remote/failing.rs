@@ -1,8 +1,8 @@
 //! Fails a remote conversation at both endpoints, when a message is invalid or a sequence number can never arrive.
 
 use crate::base::Role;
-use crate::model::transmission::inbound::{MAX_DESCRIPTION, is_error_code};
 use crate::model::{Conversation, Outgoing, State};
+use crate::remote::inbound::{MAX_DESCRIPTION, is_error_code};
 use crate::rules::arrival;
 use crate::rules::dropped::{FAILED, Why};
 use crate::rules::send::{Unsent, append_last_word};
