@@ -22,7 +22,7 @@ const UNFINISHED: &str =
 /// What an attempt means for its reader.
 pub(super) enum Ending {
     /// Its commit has brought the next messages.
-    Followed(Call),
+    Successor(Call),
     /// The reader goes on with its retries.
     Continued,
     /// The message has to wait, or has left the queue.
@@ -32,7 +32,7 @@ pub(super) enum Ending {
 }
 
 /// An attempt whose handler has ended.
-struct Conclusion<'a> {
+struct Settlement<'a> {
     activation: &'a Activation,
     call: &'a Call,
     evidence: Evidence,
@@ -43,9 +43,9 @@ struct Conclusion<'a> {
 }
 
 impl Activation {
-    /// Adds to `retries` what is to be tried next. With `may_follow`, the commit receives the reader's next messages.
+    /// Adds to `retries` what is to be tried next. With `may_receive`, the commit receives the reader's next messages.
     /// Also returns the call's [`Handled::context`].
-    pub(super) async fn attempt(&self, call: &Call, retries: &mut Retries, may_follow: bool) -> (Ending, Value) {
+    pub(super) async fn attempt(&self, call: &Call, retries: &mut Retries, may_receive: bool) -> (Ending, Value) {
         let attempts_left = self.attempts_left(call);
         let is_batch = call.count() > 1;
         let is_ready = !self.is_stopping() && call.tx.is_open();
@@ -61,30 +61,30 @@ impl Activation {
             }
         };
         if let Verdict::Interrupted(Some(error)) | Verdict::Unseen(Some(error)) = &result {
-            self.trouble(error);
+            self.report_and_pause(error);
         }
         if evidence.has_new_destinations {
             self.backlog.outdate();
         }
-        let mut conclusion =
-            Conclusion { activation: self, call, evidence, context, stored: Stored::Nothing, refusal: None };
+        let mut settlement =
+            Settlement { activation: self, call, evidence, context, stored: Stored::Nothing, refusal: None };
         let ending = match result {
-            Verdict::Done(failures) => conclusion.commit(failures, retries, may_follow).await,
-            Verdict::Failed(failed) => conclusion.fail(*failed, retries).await,
+            Verdict::Done(failures) => settlement.commit(failures, retries, may_receive).await,
+            Verdict::Failed(failed) => settlement.fail(*failed, retries).await,
             Verdict::Interrupted(_) => {
-                conclusion.withdraw().await;
+                settlement.withdraw().await;
                 Ending::Deferred
             }
             Verdict::Unseen(_) if is_ready && is_too_risky => {
-                conclusion.evidence.assessment.applied = Some(0);
-                conclusion.withdraw().await;
+                settlement.evidence.assessment.applied = Some(0);
+                settlement.withdraw().await;
                 retries.split(&call.rows);
                 Ending::Continued
             }
             Verdict::Skipped(unknown) => {
-                let until = conclusion.evidence.assessment.retry_by.unwrap_or(f64::INFINITY);
+                let until = settlement.evidence.assessment.retry_by.unwrap_or(f64::INFINITY);
                 self.skipper.skip(&call.tx, &self.settings.queue, &call.rows, unknown, until).await;
-                conclusion.stored = Stored::Skip;
+                settlement.stored = Stored::Skip;
                 Ending::Deferred
             }
             Verdict::Unseen(_) => {
@@ -94,8 +94,8 @@ impl Activation {
         };
         call.tx.rollback();
         self.backoffs.end(call.attempt);
-        self.handler.ended(&conclusion.context, conclusion.stored, conclusion.refusal.as_ref()).await;
-        (ending, conclusion.context)
+        self.handler.ended(&settlement.context, settlement.stored, settlement.refusal.as_ref()).await;
+        (ending, settlement.context)
     }
 
     /// How many more attempts may end with their tab. [`Finally::Rollback`] leaves that to the queue's poison rule.
@@ -140,14 +140,14 @@ impl Failed {
     }
 }
 
-impl Conclusion<'_> {
-    async fn commit(&mut self, mut failures: Vec<Failed>, retries: &mut Retries, may_follow: bool) -> Ending {
+impl Settlement<'_> {
+    async fn commit(&mut self, mut failures: Vec<Failed>, retries: &mut Retries, may_receive: bool) -> Ending {
         let Self { activation, call, .. } = *self;
         let written = match self.add_failures(&mut failures) {
             Err(error) => Err(error),
             Ok(()) => {
-                let follows = may_follow && failures.is_empty();
-                let next = async { if follows { activation.follow(&call.tx).await } else { None } };
+                let receives = may_receive && failures.is_empty();
+                let next = async { if receives { activation.receive_next(&call.tx).await } else { None } };
                 match join(self.store(None), next).await {
                     (Ok(_), next) => Ok(next),
                     (Err(error), _) => Err(error),
@@ -157,7 +157,7 @@ impl Conclusion<'_> {
         let error = match written {
             Ok(next) => {
                 self.note_commit(!failures.is_empty(), retries);
-                return next.map_or(Ending::Continued, Ending::Followed);
+                return next.map_or(Ending::Continued, Ending::Successor);
             }
             Err(error) => self.refusal.insert(error),
         };
@@ -293,7 +293,7 @@ impl Conclusion<'_> {
             activation.handler.stalled(&thrown, Some(&self.context));
             let needs_room = error.code() == ErrorCode::QuotaExceeded && tx.is_open();
             if !needs_room || activation.state.get().is_drain || activation.is_stopping() {
-                activation.trouble(&thrown);
+                activation.report_and_pause(&thrown);
                 return Err(error);
             }
             if tries == 0 {

@@ -11,7 +11,7 @@ use num_traits::ToPrimitive;
 use super::Activation;
 use super::backoff::{EVERYWHERE, NOWHERE};
 use super::index::{Index, doubt, is_receivable};
-use super::phase::News;
+use super::phase::Activity;
 use crate::base::{ErrorCode, Map, Result};
 use crate::model::message::count;
 use crate::model::record::float;
@@ -38,9 +38,9 @@ pub(super) struct Backlog {
 }
 
 impl Backlog {
-    pub(super) fn note(&self, news: News) {
+    pub(super) fn note(&self, activity: Activity) {
         let mut index = self.index.borrow_mut();
-        index.news = index.news.max(news);
+        index.activity = index.activity.max(activity);
     }
 
     pub(super) fn outdate(&self) {
@@ -92,17 +92,17 @@ impl Activation {
     }
 
     /// Whether it is restricted, and [`take`](Self::take) may find more than last time.
-    pub(super) fn has_news(&self) -> bool {
+    pub(super) fn may_find_more(&self) -> bool {
         let blocked = self.blocked();
         if blocked.is_empty() || self.is_paused() {
             return false;
         }
         let mut index = self.backlog.index.borrow_mut();
-        if index.blocked != blocked || index.news == News::Work {
+        if index.blocked != blocked || index.activity == Activity::Work {
             return true;
         }
         // A change counts only when there is nothing else to take, so that handling many messages does not read the queue after each.
-        index.news == News::Change
+        index.activity == Activity::Change
             && index.open().all(|groups| groups.ready.is_empty())
             && (!index.exhausted.is_empty() || index.open().any(|groups| groups.has_doubts()))
     }
@@ -218,9 +218,9 @@ impl Activation {
             }
             if is_outdated {
                 // Two exhausted destinations would otherwise make each other read the queue without end.
-                let Index { exhausted, news, .. } = index.take();
+                let Index { exhausted, activity, .. } = index.take();
                 self.read_queue().await;
-                if news == News::None {
+                if activity == Activity::None {
                     index.borrow_mut().exhausted = exhausted;
                 }
             }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use super::phase::News;
+use super::phase::Activity;
 use crate::base::Map;
 use crate::model::Rows;
 use crate::model::message::count;
@@ -85,7 +85,7 @@ pub(super) struct Index {
     /// When the last reading began. `None`: the queue has not been read.
     pub(super) read_at: Option<f64>,
     /// What has happened since.
-    pub(super) news: News,
+    pub(super) activity: Activity,
     /// The destinations that were blocked when it was made. Their lists are not kept up to date.
     pub(super) blocked: Vec<Rc<str>>,
     /// The destinations whose probe is due and found no message.

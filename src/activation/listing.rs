@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::Activation;
 use super::backoff::{EVERYWHERE, NOWHERE};
 use super::index::{Index, doubt};
-use super::phase::News;
+use super::phase::Activity;
 use crate::base::ids::text;
 use crate::model::delayed::run::read_ids;
 use crate::model::record::float;
@@ -18,7 +18,7 @@ impl Activation {
         let index = &self.backlog.index;
         let read_at = index.borrow().read_at;
         let is_recent = self.is_recent(read_at);
-        if is_recent && !self.has_news() {
+        if is_recent && !self.may_find_more() {
             return;
         }
         if index.borrow_mut().open().any(|groups| groups.has_many_doubts()) {
@@ -66,8 +66,8 @@ impl Activation {
         let is_new = known.read_at.is_some();
         let filter = RowFilter { after: known.cursor.map(float), ..RowFilter::default() };
         let blocked = if is_new { known.blocked } else { self.blocked() };
-        // What is committed from here on counts as news.
-        index.replace(Index { read_at: Some(at), news: News::None, blocked, exhausted: Vec::new(), ..known });
+        // What is committed from here on counts as activity.
+        index.replace(Index { read_at: Some(at), activity: Activity::None, blocked, exhausted: Vec::new(), ..known });
         let mut position = None;
         loop {
             let Some((page, destinations)) = self.list(filter.clone(), &mut position).await else {

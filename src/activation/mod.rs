@@ -3,7 +3,7 @@
 //!
 //! | File | Decides |
 //! |---|---|
-//! | `pool`, `phase` | When to look for messages, when to pause, and when the activation is idle |
+//! | `pool`, `phase` | When to poll for messages, when to pause, and when the activation is idle |
 //! | `backlog`, `listing`, `index` | Which message is next while a destination is down |
 //! | `reader` | What a reader takes after an attempt: the next message, a retry, or half of a failed batch |
 //! | `attempt`, `health` | What is stored when a handler has ended, and what that says about its destination |

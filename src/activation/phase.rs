@@ -2,17 +2,17 @@
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// It looks for messages as soon as a reader is free.
+    /// It polls for messages as soon as a reader is free.
     #[default]
     Ready,
     /// A receive that does not wait is under way.
-    Looking,
-    /// The look found nothing, and a receive waits for the next message.
+    Polling,
+    /// The poll found nothing, and a receive waits for the next message.
     Listening,
-    /// The look found nothing that may be tried. It waits for a probe to be due or, in a drain, for the running readers.
+    /// The poll found nothing that may be tried. It waits for a probe to be due or, in a drain, for the running readers.
     Waiting,
-    /// The readers stay in their groups and no other is free. A look after each commit would double the storage transactions.
-    Deferred,
+    /// The readers stay in their groups and no other is free. A poll after each commit would double the storage transactions.
+    Throttled,
     /// The queue is off, or its activation.
     Off,
     /// It leaves the storage alone after a failure.
@@ -23,7 +23,7 @@ pub(super) enum Phase {
 
 /// What has happened to a queue since it was last read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum News {
+pub(super) enum Activity {
     #[default]
     None,
     /// A commit has touched it, and may have removed a message that others waited behind.
@@ -34,11 +34,11 @@ pub(super) enum News {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
-    Look,
-    /// The look found nothing, and suggests this phase.
+    Poll,
+    /// The poll found nothing, and suggests this phase.
     Empty(Phase),
-    News(News),
-    /// The last look is outdated, for a reason that a waiting receive would not notice.
+    Activity(Activity),
+    /// The last poll is outdated, for a reason that a waiting receive would not notice.
     Recheck,
     /// The time of the present phase is over.
     Elapsed,
@@ -58,17 +58,18 @@ pub(super) struct State {
     pub(super) failures: u32,
     /// It stops where it would otherwise wait.
     pub(super) is_drain: bool,
-    /// Since the last look began.
-    pub(super) news: News,
+    /// Since the last poll began.
+    pub(super) activity: Activity,
 }
 
 impl State {
     pub(super) fn after(mut self, event: Event) -> Self {
-        use Phase::{Deferred, Listening, Looking, Off, Paused, Ready, Stopping, Waiting};
-        let Self { phase, news, is_drain, .. } = self;
+        use Activity::{Change, Work};
+        use Phase::{Listening, Off, Paused, Polling, Ready, Stopping, Throttled, Waiting};
+        let Self { phase, activity, is_drain, .. } = self;
         match event {
-            Event::Look => self.news = News::None,
-            Event::News(more) => self.news = news.max(more),
+            Event::Poll => self.activity = Activity::None,
+            Event::Activity(more) => self.activity = activity.max(more),
             Event::ReaderStarted => self.readers += 1,
             Event::ReaderEnded => self.readers = self.readers.saturating_sub(1),
             Event::Committed => self.failures = 0,
@@ -81,23 +82,23 @@ impl State {
             (Event::Failed, _) => Paused,
             (Event::Elapsed, _) => Ready,
             (_, Paused) => Paused,
-            (Event::Look, _) => Looking,
-            // In any other phase, an event has outdated the look.
-            (Event::Empty(next), Looking) if news == News::Work || (news == News::Change && next == Off) => Ready,
-            (Event::Empty(next), Looking) if is_drain && (self.readers == 0 || next == Off) => Stopping,
-            (Event::Empty(_), Looking) if is_drain => Waiting,
-            (Event::Empty(next), Looking) => next,
-            (Event::News(_), Off) | (Event::News(News::Work), Waiting | Deferred) => Ready,
+            (Event::Poll, _) => Polling,
+            // In any other phase, an event has outdated the poll.
+            (Event::Empty(next), Polling) if activity == Work || (activity == Change && next == Off) => Ready,
+            (Event::Empty(next), Polling) if is_drain && (self.readers == 0 || next == Off) => Stopping,
+            (Event::Empty(_), Polling) if is_drain => Waiting,
+            (Event::Empty(next), Polling) => next,
+            (Event::Activity(_), Off) | (Event::Activity(Work), Waiting | Throttled) => Ready,
             (Event::Recheck | Event::ReaderStarted | Event::ReaderEnded, _) => Ready,
-            (Event::ReaderKeptGroup, Looking | Listening | Waiting) if news == News::Work => Ready,
-            (Event::ReaderKeptGroup, Looking | Listening | Waiting) => Deferred,
+            (Event::ReaderKeptGroup, Polling | Listening | Waiting) if activity == Work => Ready,
+            (Event::ReaderKeptGroup, Polling | Listening | Waiting) => Throttled,
             _ => phase,
         };
         self
     }
 
-    /// Whether its last look found nothing, and none of its handlers runs.
-    pub(super) fn is_resting(self) -> bool {
+    /// Whether its last poll found nothing, and none of its handlers runs.
+    pub(super) fn is_idle(self) -> bool {
         self.readers == 0 && matches!(self.phase, Phase::Listening | Phase::Waiting | Phase::Off)
     }
 }

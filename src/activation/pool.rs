@@ -9,7 +9,7 @@ use futures_util::future::select;
 use super::backlog::Backlog;
 use super::backoff::Backoffs;
 use super::busy::is_busy;
-use super::phase::{Event, News, Phase, State};
+use super::phase::{Activity, Event, Phase, State};
 use super::{Handler, Settings, SharedBroker};
 use crate::base::{Error, ErrorCode, Notifier, Result, doubled};
 use crate::model::{Notification, Thrown};
@@ -21,7 +21,7 @@ use crate::verbs::ReceiveOptions;
 const RECHECK: f64 = 15_000.0;
 const FIRST_PAUSE: f64 = 1_000.0;
 const LONGEST_PAUSE: f64 = 60_000.0;
-const DEFERRAL: f64 = 250.0;
+const THROTTLE: f64 = 250.0;
 /// A timer does not count the time for which the device has slept, so the clock is read this often. That needs no storage.
 const LONGEST_SLEEP: f64 = 4_000.0;
 
@@ -37,22 +37,22 @@ pub(crate) struct Activation {
     pub(super) jitter: f64,
     pub(super) state: Cell<State>,
     /// How many of the next messages are taken one at a time, because another reader got a failed batch before it was split.
-    pub(super) suspects: Cell<usize>,
+    pub(super) single_receives: Cell<usize>,
     /// The messages that are done.
     pub(crate) handled: Cell<usize>,
     /// The messages whose attempt has failed, and is not repeated at once.
     pub(crate) failed: Cell<usize>,
     /// Why it can't go on.
     fatal: Cell<Option<Error>>,
-    /// The state that the present step has read is outdated.
+    /// The state that the present tick has read is outdated.
     is_woken: Cell<bool>,
     woken: Notifier,
     pub(super) stopping: Notifier,
     /// The calls of `idle` that have no answer yet, oldest first.
-    idlers: RefCell<Vec<Idler>>,
+    idle_waiters: RefCell<Vec<IdleWaiter>>,
 }
 
-struct Idler {
+struct IdleWaiter {
     answer: oneshot::Sender<()>,
     is_here_only: bool,
 }
@@ -83,14 +83,14 @@ impl Activation {
                 backoffs,
                 backlog: Backlog::default(),
                 state: Cell::default(),
-                suspects: Cell::new(0),
+                single_receives: Cell::new(0),
                 handled: Cell::new(0),
                 failed: Cell::new(0),
                 fatal: Cell::new(None),
                 is_woken: Cell::new(false),
                 woken: Notifier::default(),
                 stopping: Notifier::default(),
-                idlers: RefCell::default(),
+                idle_waiters: RefCell::default(),
             }
         })
     }
@@ -102,7 +102,7 @@ impl Activation {
     pub(crate) async fn run(self: Rc<Self>) -> Result<()> {
         while !self.is_stopping() || self.readers() > 0 {
             self.is_woken.set(false);
-            if let Err(error) = self.step().await {
+            if let Err(error) = self.tick().await {
                 self.recover_from(error);
             }
         }
@@ -125,9 +125,9 @@ impl Activation {
     /// cancelled if the activation stops first.
     pub(crate) fn idle(&self, is_here_only: bool) -> oneshot::Receiver<()> {
         let (answer, answered) = oneshot::channel();
-        self.idlers.borrow_mut().push(Idler { answer, is_here_only });
-        // A look that is under way still answers the earlier calls, and another one follows it.
-        if self.state.get().phase != Phase::Looking {
+        self.idle_waiters.borrow_mut().push(IdleWaiter { answer, is_here_only });
+        // A poll that is under way still answers the earlier calls, and another one follows it.
+        if self.state.get().phase != Phase::Polling {
             self.dispatch(Event::Recheck);
         }
         answered
@@ -143,7 +143,7 @@ impl Activation {
     }
 
     /// Whether a receive is to give up. One that waits for messages does so at any change of phase.
-    pub(super) fn is_outdated(&self, waits: bool) -> bool {
+    pub(super) fn cancels_receive(&self, waits: bool) -> bool {
         self.is_stopping() || (waits && self.is_woken.get())
     }
 
@@ -151,30 +151,30 @@ impl Activation {
         let before = self.state.get();
         let mut state = before.after(event);
         // `idle` waits for another reader, whose commit this may be. A waiting receive would not return for that.
-        if matches!(event, Event::News(_)) && state.is_resting() && !self.idlers.borrow().is_empty() {
+        if matches!(event, Event::Activity(_)) && state.is_idle() && !self.idle_waiters.borrow().is_empty() {
             state = state.after(Event::Recheck);
         }
         self.state.set(state);
         if state.phase == Phase::Stopping {
-            self.idlers.take();
+            self.idle_waiters.take();
             self.stopping.notify();
         }
         if state.phase != before.phase || (state.readers < before.readers && state.phase != Phase::Paused) {
             self.is_woken.set(true);
             self.woken.notify();
-            if matches!(before.phase, Phase::Listening | Phase::Looking) {
+            if matches!(before.phase, Phase::Listening | Phase::Polling) {
                 self.broker.nudge();
             }
         }
     }
 
-    /// Steps run one after the other, so at most one receive waits for messages, however many readers are allowed.
-    async fn step(self: &Rc<Self>) -> Result<()> {
+    /// Ticks run one after the other, so at most one receive waits for messages, however many readers are allowed.
+    async fn tick(self: &Rc<Self>) -> Result<()> {
         let State { phase, readers, failures, is_drain, .. } = self.state.get();
         let host = &self.broker.core.host;
         let real = &host.pulse.timer;
         let sleep = match phase {
-            Phase::Ready if readers < self.settings.max_readers => return self.look().await,
+            Phase::Ready if readers < self.settings.max_readers => return self.poll().await,
             Phase::Listening => return self.listen().await,
             Phase::Waiting if !is_drain => {
                 let due_in = if self.is_restricted() { self.due_in().ceil() } else { 0.0 };
@@ -182,7 +182,7 @@ impl Activation {
                 let check = real.sleep(LONGEST_SLEEP);
                 Box::pin(async { drop(select(due, check).await) })
             }
-            Phase::Deferred => real.sleep(DEFERRAL),
+            Phase::Throttled => real.sleep(THROTTLE),
             Phase::Off => real.sleep(RECHECK),
             Phase::Paused => real.sleep(doubled(FIRST_PAUSE, failures.saturating_sub(1).into(), LONGEST_PAUSE)),
             _ => real.sleep(f64::INFINITY),
@@ -199,8 +199,8 @@ impl Activation {
     }
 
     async fn listen(self: &Rc<Self>) -> Result<()> {
-        // For `idle`, it looks again in case the notification of another reader's last commit is lost.
-        let recheck = if self.idlers.borrow().is_empty() { f64::INFINITY } else { RECHECK };
+        // For `idle`, it polls again in case the notification of another reader's last commit is lost.
+        let recheck = if self.idle_waiters.borrow().is_empty() { f64::INFINITY } else { RECHECK };
         let timeout = Some(recheck.min(self.skipper.due_in()));
         let tx = self.begin()?;
         let rows = self.receive(&tx, ReceiveOptions { timeout, ..ReceiveOptions::default() }).await;
@@ -209,37 +209,37 @@ impl Activation {
         Ok(())
     }
 
-    async fn look(self: &Rc<Self>) -> Result<()> {
+    async fn poll(self: &Rc<Self>) -> Result<()> {
         let was_restricted = self.is_restricted();
-        let asked = self.idlers.borrow().len();
-        self.dispatch(Event::Look);
+        let asked = self.idle_waiters.borrow().len();
+        self.dispatch(Event::Poll);
         let tx = self.begin()?;
         let rows = self.take(&tx).await;
         self.dispatch(match self.start_reader(tx, rows).await {
             Ok(true) => return Ok(()),
-            Ok(false) if self.is_restricted() != was_restricted || self.has_news() => Event::Recheck,
+            Ok(false) if self.is_restricted() != was_restricted || self.may_find_more() => Event::Recheck,
             Ok(false) if was_restricted => Event::Empty(Phase::Waiting),
             Ok(false) => Event::Empty(Phase::Listening),
             Err(error) if error.code() == ErrorCode::QueueDisabled => Event::Empty(Phase::Off),
             Err(error) => return Err(error),
         });
-        if self.state.get().is_resting() {
-            self.answer_idlers(asked).await?;
+        if self.state.get().is_idle() {
+            self.answer_idle_waiters(asked).await?;
         }
         Ok(())
     }
 
-    /// The look that the first `asked` calls have waited for has found nothing. But it passes over the groups of other readers.
-    async fn answer_idlers(&self, asked: usize) -> Result<()> {
+    /// The poll that the first `asked` calls have waited for has found nothing. But it ignores the groups of other readers.
+    async fn answer_idle_waiters(&self, asked: usize) -> Result<()> {
         let or_ready = self.state.get().phase == Phase::Listening;
-        let has_later_calls = self.idlers.borrow().len() > asked;
-        let asks_all = self.idlers.borrow().iter().take(asked).any(|idler| !idler.is_here_only);
+        let has_later_calls = self.idle_waiters.borrow().len() > asked;
+        let asks_all = self.idle_waiters.borrow().iter().take(asked).any(|waiter| !waiter.is_here_only);
         let is_busy = asks_all && is_busy(&self.broker.core, &self.settings.queue, &self.skipper, or_ready).await?;
-        for (index, idler) in self.idlers.take().into_iter().enumerate() {
-            if index < asked && (idler.is_here_only || !is_busy) {
-                _ = idler.answer.send(());
+        for (index, waiter) in self.idle_waiters.take().into_iter().enumerate() {
+            if index < asked && (waiter.is_here_only || !is_busy) {
+                _ = waiter.answer.send(());
             } else {
-                self.idlers.borrow_mut().push(idler);
+                self.idle_waiters.borrow_mut().push(waiter);
             }
         }
         if has_later_calls {
@@ -263,18 +263,18 @@ impl Activation {
             QueueNotFound | InvalidArgument | DefinitionConflict | Closed | Terminated | VersionTooNew
         );
         if matches!(error.code(), TransactionClosed | QueueDisabled) {
-            // If the page is suspended, the next look waits until it is back.
+            // If the page is suspended, the next poll waits until it is back.
             self.dispatch(Event::Recheck);
         } else if is_lasting || self.state.get().is_drain {
             self.fatal.set(Some(error));
             self.stop();
         } else {
-            self.trouble(&Thrown::from(&error));
+            self.report_and_pause(&Thrown::from(&error));
         }
     }
 
     /// Reports a failure that no message has caused, and pauses.
-    pub(super) fn trouble(&self, error: &Thrown) {
+    pub(super) fn report_and_pause(&self, error: &Thrown) {
         if !self.broker.is_closed() {
             self.broker.warn("recovery", error.clone());
             self.handler.stalled(error, None);
@@ -285,13 +285,14 @@ impl Activation {
 
 impl Observer for Activation {
     fn notified(&self, Notification { queues, enqueued, subjects, .. }: &Notification) {
+        use Activity::{Change, Work};
         let is_enqueued = enqueued.contains(&self.settings.queue);
         if is_enqueued || queues.contains(&self.settings.queue) {
             if let Some(owner) = &self.settings.owner {
                 owner.notified(&self.broker.core.host, subjects);
             }
-            self.backlog.note(if is_enqueued { News::Work } else { News::Change });
-            self.dispatch(Event::News(if is_enqueued || self.has_news() { News::Work } else { News::Change }));
+            self.backlog.note(if is_enqueued { Work } else { Change });
+            self.dispatch(Event::Activity(if is_enqueued || self.may_find_more() { Work } else { Change }));
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::attempt::Ending;
-use super::phase::{Event, News, Phase};
+use super::phase::{Activity, Event, Phase};
 use super::{Activation, Call};
 use crate::base::{ErrorCode, Result, Value};
 use crate::model::{Finally, Rows, Thrown};
@@ -87,11 +87,11 @@ impl Activation {
         let across_keys = self.settings.across_keys;
         // Across keys, only a probe or a retry names its group.
         let is_named = options.conversation.is_some() || options.group.is_some();
-        let is_single = self.suspects.get() > 0 || options.conversation.is_some() || (across_keys && is_named);
+        let is_single = self.single_receives.get() > 0 || options.conversation.is_some() || (across_keys && is_named);
         let top = if is_single { 1.0 } else { self.settings.top.into() };
         let this = Rc::clone(self);
         let waits = options.timeout.is_some();
-        let cancelled: Option<Cancelled> = Some(Rc::new(move || this.is_outdated(waits)));
+        let cancelled: Option<Cancelled> = Some(Rc::new(move || this.cancels_receive(waits)));
         if across_keys && !is_named {
             return tx.receive_batch(queue, top, options.timeout, cancelled).await;
         }
@@ -133,21 +133,21 @@ impl Activation {
     /// One reader. It goes on for as long as each commit brings it the next messages.
     async fn read(self: Rc<Self>, mut call: Call) {
         loop {
-            self.suspects.set(self.suspects.get().saturating_sub(1));
+            self.single_receives.set(self.single_receives.get().saturating_sub(1));
             let mut retries = Retries::default();
             let (ending, context) = self.attempt(&call, &mut retries, true).await;
             if let Err(error) = self.retry(retries, context).await {
-                self.trouble(&Thrown::from(&error));
+                self.report_and_pause(&Thrown::from(&error));
             }
             self.release_group(&call.rows).await;
-            let Ending::Followed(next) = ending else { break };
+            let Ending::Successor(next) = ending else { break };
             let group = |call: &Call| call.rows.first().map(|rows| Rc::clone(&rows.group_id));
             self.dispatch(if self.is_restricted() {
                 Event::Recheck
             } else if group(&next) == group(&call) {
                 Event::ReaderKeptGroup
             } else {
-                Event::News(News::Work)
+                Event::Activity(Activity::Work)
             });
             call = next;
         }
@@ -155,9 +155,9 @@ impl Activation {
     }
 
     /// Receives in the storage transaction of a commit. After any kind of failure the pool chooses the next message instead.
-    pub(super) async fn follow(&self, committing: &Transaction) -> Option<Call> {
+    pub(super) async fn receive_next(&self, committing: &Transaction) -> Option<Call> {
         let is_running = !matches!(self.state.get().phase, Phase::Stopping | Phase::Paused);
-        if self.settings.across_keys || !is_running || self.suspects.get() > 0 || !self.backoffs.is_healthy() {
+        if self.settings.across_keys || !is_running || self.single_receives.get() > 0 || !self.backoffs.is_healthy() {
             return None;
         }
         let tx = self.begin().ok()?;
@@ -213,7 +213,7 @@ impl Activation {
                 }
                 // Another reader has it. Tabs would pass the whole batch back and forth, and never count its failure.
                 Ok(None) if part.conversation.is_some() => {
-                    self.suspects.set(self.suspects.get().max(retries.give_up(&part) + 1));
+                    self.single_receives.set(self.single_receives.get().max(retries.give_up(&part) + 1));
                     continue;
                 }
                 Ok(None) => Ending::Deferred,
