@@ -64,7 +64,7 @@ impl Activation {
             self.report_and_pause(error);
         }
         if evidence.has_new_destinations {
-            self.backlog.outdate();
+            self.backlog.invalidate();
         }
         let mut settlement =
             Settlement { activation: self, call, evidence, context, stored: Stored::Nothing, refusal: None };

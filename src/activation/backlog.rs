@@ -10,7 +10,7 @@ use num_traits::ToPrimitive;
 
 use super::Activation;
 use super::backoff::{EVERYWHERE, NOWHERE};
-use super::index::{Index, doubt, is_receivable};
+use super::index::{Index, add_unavailable, is_receivable};
 use super::phase::Activity;
 use crate::base::{ErrorCode, Map, Result};
 use crate::model::message::count;
@@ -31,7 +31,7 @@ const MOST_FAILURES: usize = 100_000;
 #[derive(Default)]
 pub(super) struct Backlog {
     pub(super) index: RefCell<Index>,
-    /// When reading the queue has failed. For a while no message is passed over, so that a plain receive reports why.
+    /// When reading the queue has failed. For a while no message is held back, so that a plain receive reports why.
     pub(super) unreadable_at: Cell<Option<f64>>,
     /// What the last failure of a message counted against, by its id.
     pub(super) failures: RefCell<Map<Rc<str>, Rc<str>>>,
@@ -43,7 +43,7 @@ impl Backlog {
         index.activity = index.activity.max(activity);
     }
 
-    pub(super) fn outdate(&self) {
+    pub(super) fn invalidate(&self) {
         self.index.take();
     }
 
@@ -59,12 +59,12 @@ impl Backlog {
         self.failures.borrow_mut().remove(message_id);
     }
 
-    /// The group of the oldest message for a destination, if the queue is listed.
+    /// The group of the oldest message for a destination, if the queue is indexed.
     pub(super) fn oldest(&self, destination: &str) -> Option<Rc<str>> {
         self.index.borrow_mut().of(destination)?.oldest.clone()
     }
 
-    pub(super) fn is_listed(&self) -> bool {
+    pub(super) fn is_indexed(&self) -> bool {
         self.index.borrow().read_at.is_some()
     }
 }
@@ -81,7 +81,7 @@ impl Activation {
         self.backoffs.blocked()
     }
 
-    /// Whether some messages must be passed over.
+    /// Whether some messages must be held back.
     pub(super) fn is_restricted(&self) -> bool {
         !self.blocked().is_empty()
     }
@@ -103,8 +103,8 @@ impl Activation {
         }
         // A change counts only when there is nothing else to take, so that handling many messages does not read the queue after each.
         index.activity == Activity::Change
-            && index.open().all(|groups| groups.ready.is_empty())
-            && (!index.exhausted.is_empty() || index.open().any(|groups| groups.has_doubts()))
+            && index.unblocked().all(|groups| groups.ready.is_empty())
+            && (!index.exhausted.is_empty() || index.unblocked().any(|groups| groups.has_unavailable()))
     }
 
     /// In how many milliseconds a probe is due or a pause ends. Infinite if only an event can change anything.
@@ -140,7 +140,7 @@ impl Activation {
     pub(super) async fn end_waits(&self) {
         let handles = self.backoffs.recovered.take();
         if !handles.is_empty() {
-            self.backlog.outdate();
+            self.backlog.invalidate();
             // If this fails, they are retried at their own times.
             let _ = self.broker.resume_conversations(handles).await;
         }
@@ -151,7 +151,7 @@ impl Activation {
         self.end_waits().await;
         let blocked = self.blocked();
         if self.backlog.index.borrow().blocked != blocked {
-            self.backlog.outdate();
+            self.backlog.invalidate();
         }
         if self.is_paused() {
             return Ok(Vec::new());
@@ -159,7 +159,7 @@ impl Activation {
         // The first probe is the newest message. If only the oldest few are at fault, it succeeds, and the queue need not be read.
         for destination in &blocked {
             if self.backoffs.health(destination).probes == 0
-                && !self.backlog.is_listed()
+                && !self.backlog.is_indexed()
                 && self.is_due(destination)
                 && let Some((newest, its)) = self.first_of(RowFilter { reverse: true, ..RowFilter::default() }).await
                 && is_receivable(&newest)
@@ -170,7 +170,7 @@ impl Activation {
             }
         }
         if !blocked.is_empty() {
-            self.update().await;
+            self.refresh_index().await;
         }
         for destination in &blocked {
             if self.is_due(destination)
@@ -182,7 +182,7 @@ impl Activation {
         if !self.is_restricted() {
             return self.receive(tx, ReceiveOptions::default()).await;
         }
-        while let Some((destination, group)) = self.next_open_group() {
+        while let Some((destination, group)) = self.next_unblocked_group() {
             if let Some(rows) = self.receive_from(tx, Some(Rc::clone(&group))).await? {
                 return Ok(rows);
             }
@@ -190,18 +190,18 @@ impl Activation {
             if index.first.contains_key(&group)
                 && let Some(groups) = index.of(&destination)
             {
-                doubt(&mut groups.busy, &group);
+                add_unavailable(&mut groups.busy, &group);
             }
         }
         Ok(Vec::new())
     }
 
     /// Takes the next ready group of a destination that is not blocked.
-    fn next_open_group(&self) -> Option<(Rc<str>, Rc<str>)> {
+    fn next_unblocked_group(&self) -> Option<(Rc<str>, Rc<str>)> {
         let blocked = self.blocked();
         let mut index = self.backlog.index.borrow_mut();
-        let mut open = index.all.iter_mut().filter(|groups| !blocked.contains(&groups.destination));
-        open.find_map(|groups| Some((Rc::clone(&groups.destination), groups.take_ready(0)?)))
+        let mut unblocked = index.all.iter_mut().filter(|groups| !blocked.contains(&groups.destination));
+        unblocked.find_map(|groups| Some((Rc::clone(&groups.destination), groups.take_ready(0)?)))
     }
 
     /// Each probe takes another group, so that messages which always fail can't keep a destination down.
@@ -213,7 +213,7 @@ impl Activation {
             return Ok(Some(rows));
         }
         for is_outdated in [false, true] {
-            if !self.backlog.is_listed() || !self.is_due(destination) {
+            if !self.backlog.is_indexed() || !self.is_due(destination) {
                 return Ok(None);
             }
             if is_outdated {
@@ -262,7 +262,7 @@ impl Activation {
             }
             Err(error) => {
                 // The group is in no list any more.
-                self.backlog.outdate();
+                self.backlog.invalidate();
                 Err(error)
             }
         }
@@ -282,14 +282,14 @@ impl Activation {
     /// A reader has released the group of these messages, which may have more.
     pub(super) async fn release_group(&self, rows: &[Rows]) {
         let Some(first) = rows.first() else { return };
-        if !self.backlog.is_listed() {
+        if !self.backlog.is_indexed() {
             return;
         }
         let own = self.first_destination(rows).await.unwrap_or_else(|| NOWHERE.into());
         let mut index = self.backlog.index.borrow_mut();
         // The attempt may have shown a destination that the index lacks.
         index.add_destination(&own);
-        for groups in index.open() {
+        for groups in index.unblocked() {
             if groups.destination == own || groups.has_later(&first.group_id, first.order) {
                 groups.add_ready(&first.group_id);
             }

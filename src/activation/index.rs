@@ -8,8 +8,8 @@ use crate::base::Map;
 use crate::model::Rows;
 use crate::model::message::count;
 
-/// With more groups than this to ask again, reading the whole queue is cheaper.
-const MOST_DOUBTFUL: usize = 16;
+/// With more unavailable groups than this to check again, reading the whole queue is cheaper.
+const MOST_UNAVAILABLE: usize = 16;
 
 /// The groups that have messages for one destination. A keyed lane counts by its first message, which the others can't overtake.
 #[derive(Default)]
@@ -20,8 +20,8 @@ pub(super) struct Groups {
     known: Map<Rc<str>, Known>,
     /// Locked or waiting when they were last seen.
     pub(super) busy: Vec<Rc<str>>,
-    /// Keyed lanes whose first message was for another destination. It may be cancelled, replaced or expire.
-    pub(super) behind: Vec<Rc<str>>,
+    /// Keyed lanes whose first message, for another destination, blocks the rest. It may be cancelled, replaced or expire.
+    pub(super) head_blocked: Vec<Rc<str>>,
     /// The group of the newest message that has come since the last probe.
     pub(super) arrival: Option<Rc<str>>,
     /// The group of the oldest message that is neither on hold nor blocked.
@@ -35,9 +35,9 @@ struct Known {
     last: u64,
 }
 
-/// Adds a group to `busy` or `behind`.
-pub(super) fn doubt(list: &mut Vec<Rc<str>>, group: &Rc<str>) {
-    if list.len() <= MOST_DOUBTFUL && !list.contains(group) {
+/// Adds a group to `busy` or `head_blocked`, the lists of unavailable groups.
+pub(super) fn add_unavailable(list: &mut Vec<Rc<str>>, group: &Rc<str>) {
+    if list.len() <= MOST_UNAVAILABLE && !list.contains(group) {
         list.push(Rc::clone(group));
     }
 }
@@ -71,12 +71,12 @@ impl Groups {
         self.known.get(group).is_some_and(|known| known.last > order)
     }
 
-    pub(super) fn has_doubts(&self) -> bool {
-        !self.busy.is_empty() || !self.behind.is_empty()
+    pub(super) fn has_unavailable(&self) -> bool {
+        !self.busy.is_empty() || !self.head_blocked.is_empty()
     }
 
-    pub(super) fn has_many_doubts(&self) -> bool {
-        self.busy.len() + self.behind.len() > MOST_DOUBTFUL
+    pub(super) fn has_many_unavailable(&self) -> bool {
+        self.busy.len() + self.head_blocked.len() > MOST_UNAVAILABLE
     }
 }
 
@@ -91,7 +91,7 @@ pub(super) struct Index {
     /// The destinations whose probe is due and found no message.
     pub(super) exhausted: Vec<Rc<str>>,
     /// The queuing order of the last message that was added.
-    pub(super) cursor: Option<u64>,
+    pub(super) last_order: Option<u64>,
     pub(super) all: Vec<Groups>,
     /// The destination of each group's first message.
     pub(super) first: Map<Rc<str>, Rc<str>>,
@@ -103,7 +103,7 @@ impl Index {
     }
 
     /// The groups of the destinations that are not blocked.
-    pub(super) fn open(&mut self) -> impl Iterator<Item = &mut Groups> {
+    pub(super) fn unblocked(&mut self) -> impl Iterator<Item = &mut Groups> {
         self.all.iter_mut().filter(|groups| !self.blocked.contains(&groups.destination))
     }
 
@@ -119,7 +119,7 @@ impl Index {
     pub(super) fn add(&mut self, rows: &Rows, row: usize, destination: &Rc<str>, is_new: bool) {
         let group = &rows.group_id;
         let order = rows.order + count(row);
-        self.cursor = Some(order);
+        self.last_order = Some(order);
         let first = self.first.get(group).cloned();
         if first.is_none() {
             self.first.insert(Rc::clone(group), Rc::clone(destination));
@@ -136,9 +136,9 @@ impl Index {
         }
         match first {
             Some(first) if rows.key.is_some() && first == *destination => {}
-            Some(_) if rows.key.is_some() => doubt(&mut groups.behind, group),
+            Some(_) if rows.key.is_some() => add_unavailable(&mut groups.head_blocked, group),
             _ if row > 0 || is_receivable(rows) => groups.add_ready(group),
-            _ => doubt(&mut groups.busy, group),
+            _ => add_unavailable(&mut groups.busy, group),
         }
     }
 }

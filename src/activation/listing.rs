@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::Activation;
 use super::backoff::{EVERYWHERE, NOWHERE};
-use super::index::{Index, doubt};
+use super::index::{Index, add_unavailable};
 use super::phase::Activity;
 use crate::base::ids::text;
 use crate::model::delayed::run::read_ids;
@@ -14,44 +14,43 @@ use crate::views::Extent;
 
 impl Activation {
     /// Brings the index up to date.
-    pub(super) async fn update(&self) {
+    pub(super) async fn refresh_index(&self) {
         let index = &self.backlog.index;
-        let read_at = index.borrow().read_at;
-        let is_recent = self.is_recent(read_at);
+        let is_recent = self.is_recent(index.borrow().read_at);
         if is_recent && !self.may_find_more() {
             return;
         }
-        if index.borrow_mut().open().any(|groups| groups.has_many_doubts()) {
-            // Each handled message may release a blocked one, so the listed groups go before the queue is read again.
-            if is_recent && index.borrow_mut().open().any(|groups| !groups.ready.is_empty()) {
+        if index.borrow_mut().unblocked().any(|groups| groups.has_many_unavailable()) {
+            // Each handled message may release a blocked one, so the indexed groups go before the queue is read again.
+            if is_recent && index.borrow_mut().unblocked().any(|groups| !groups.ready.is_empty()) {
                 return;
             }
-            self.backlog.outdate();
+            self.backlog.invalidate();
         }
-        for groups in index.borrow_mut().open() {
+        for groups in index.borrow_mut().unblocked() {
             for group in std::mem::take(&mut groups.busy) {
                 groups.add_ready(&group);
             }
         }
-        let was_listed = self.backlog.is_listed();
+        let was_indexed = self.backlog.is_indexed();
         self.read_queue().await;
-        if !was_listed {
+        if !was_indexed {
             return;
         }
         // The first message of these lanes may no longer be for a blocked destination.
-        let mut behind = Vec::new();
-        for groups in index.borrow_mut().open() {
-            for group in std::mem::take(&mut groups.behind) {
-                behind.push((Rc::clone(&groups.destination), group));
+        let mut head_blocked = Vec::new();
+        for groups in index.borrow_mut().unblocked() {
+            for group in std::mem::take(&mut groups.head_blocked) {
+                head_blocked.push((Rc::clone(&groups.destination), group));
             }
         }
-        for (destination, group) in behind {
+        for (destination, group) in head_blocked {
             let filter = RowFilter { group: Some(Rc::clone(&group)), ..RowFilter::default() };
             let Some((_, first)) = self.first_of(filter).await else { continue };
-            let is_open = !self.blocked().contains(&first);
+            let is_unblocked = !self.blocked().contains(&first);
             if let Some(groups) = index.borrow_mut().of(&destination) {
-                doubt(&mut groups.behind, &group);
-                if is_open {
+                add_unavailable(&mut groups.head_blocked, &group);
+                if is_unblocked {
                     groups.add_ready(&group);
                 }
             }
@@ -64,7 +63,7 @@ impl Activation {
         let index = &self.backlog.index;
         let known = index.take();
         let is_new = known.read_at.is_some();
-        let filter = RowFilter { after: known.cursor.map(float), ..RowFilter::default() };
+        let filter = RowFilter { after: known.last_order.map(float), ..RowFilter::default() };
         let blocked = if is_new { known.blocked } else { self.blocked() };
         // What is committed from here on counts as activity.
         index.replace(Index { read_at: Some(at), activity: Activity::None, blocked, exhausted: Vec::new(), ..known });
@@ -72,9 +71,9 @@ impl Activation {
         loop {
             let Some((page, destinations)) = self.list(filter.clone(), &mut position).await else {
                 self.backlog.unreadable_at.set(Some(at));
-                return self.backlog.outdate();
+                return self.backlog.invalidate();
             };
-            if !self.backlog.is_listed() || self.is_stopping() {
+            if !self.backlog.is_indexed() || self.is_stopping() {
                 return;
             }
             let mut destinations = destinations.iter();
