@@ -182,7 +182,7 @@ impl ReceiveOrder {
                 continue;
             }
             if !work.is_free(&entry.group) {
-                if self.held.len() < HELD && work.context.locks.are_asked_for_cheaply() {
+                if self.held.len() < HELD && work.context.locks.are_cheap() {
                     self.held.push(entry.group);
                 }
                 continue;

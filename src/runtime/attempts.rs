@@ -27,9 +27,9 @@ pub(crate) async fn lock_next_ready(core: &Core, queue: u32, caller: Caller) {
     for group in &core.heads.predict_groups(queue) {
         core.locks.share(group, caller.call);
     }
-    while let Some(entry) = core.heads.predict(queue).filter(|_| core.locks.are_asked_for_cheaply()) {
+    while let Some(entry) = core.heads.predict(queue).filter(|_| core.locks.are_cheap()) {
         if !core.locks.is_held_by_another(&entry.group, caller) {
-            core.locks.ask(&entry.group, caller.call).await;
+            core.locks.request(&entry.group, caller.call).await;
             if !core.locks.is_held_by_another(&entry.group, caller) {
                 return;
             }

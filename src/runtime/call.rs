@@ -60,7 +60,7 @@ pub(crate) async fn with_groups<T>(
     predicted: Vec<Rc<str>>,
     mut attempt: impl AsyncFnMut() -> VerbResult<T>,
 ) -> Result<T> {
-    core.locks.ask_all(predicted.into_iter().map(|group| (group, call)).collect()).await;
+    core.locks.request_all(predicted.into_iter().map(|group| (group, call)).collect()).await;
     let mut interrupts = Interrupts { core, timeout, call, deadline: None, repaired: None };
     loop {
         let wakes = core.locks.wakes();
@@ -88,14 +88,14 @@ impl Interrupts<'_> {
     async fn clear(&mut self, interrupt: Interrupt, wakes: u64) -> Result<()> {
         let Self { core, call, .. } = *self;
         match &interrupt {
-            Interrupt::NeedsLock(group) => core.locks.ask(group, call).await,
+            Interrupt::NeedsLock(group) => core.locks.request(group, call).await,
             Interrupt::NeedsLocks(groups) => {
-                core.locks.ask_all(groups.iter().map(|group| (Rc::clone(group), call)).collect()).await;
+                core.locks.request_all(groups.iter().map(|group| (Rc::clone(group), call)).collect()).await;
             }
             Interrupt::Expired(row) => {
                 let expire = Rc::new(Expire(**row));
                 match core.commit(expire, Purpose::Commit, call, None, None).await {
-                    Err(Interrupt::NeedsLock(group)) => core.locks.ask(&group, call).await,
+                    Err(Interrupt::NeedsLock(group)) => core.locks.request(&group, call).await,
                     Err(Interrupt::Failed(error)) if core.repair(&error, &mut self.repaired).await? => {}
                     result => drop(result?),
                 }

@@ -82,8 +82,8 @@ impl Core {
         if batch.iter().any(|command| reserve::share(command.needs) == 0) {
             self.require_reserve().await?;
         }
-        if self.locks.are_asked_for_cheaply() {
-            self.locks.ask_all(self.predict_locks(batch)).await;
+        if self.locks.are_cheap() {
+            self.locks.request_all(self.predict_locks(batch)).await;
         }
         let mut forecasts = Vec::new();
         if batch.last().is_some_and(Command::is_successor) {
@@ -119,7 +119,7 @@ impl Core {
             match restart {
                 Restart::MissingLocks(wanted) => {
                     restarts.lock_requests += 1;
-                    self.locks.ask_all(wanted).await;
+                    self.locks.request_all(wanted).await;
                 }
                 Restart::StaleRecords => self.speculation.missed(),
                 Restart::StaleCatalog => restarts.had_stale_catalog = true,

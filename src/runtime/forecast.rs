@@ -41,9 +41,9 @@ pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&dyn Verb, u64)]) -> Vec<F
         loop {
             let forecast = Forecast::new(core, *queue, &consumes, calls.len(), call);
             let groups = forecast.candidates.iter().map(|candidate| &candidate.group);
-            let is_wanted = |group: &&Rc<str>| core.locks.is_wanted(group, Caller { call, transaction: None });
+            let is_wanted = |group: &&Rc<str>| core.locks.needs_request(group, Caller { call, transaction: None });
             let wanted: Vec<_> = groups.filter(is_wanted).filter(|group| !asked.contains(group)).cloned().collect();
-            if wanted.is_empty() || !core.locks.are_asked_for_cheaply() {
+            if wanted.is_empty() || !core.locks.are_cheap() {
                 for candidate in &forecast.candidates {
                     core.locks.share(&candidate.group, call);
                 }
@@ -51,7 +51,7 @@ pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&dyn Verb, u64)]) -> Vec<F
                 break;
             }
             // If another context holds one of them, the next forecast skips it.
-            core.locks.ask_all(wanted.iter().map(|group| (Rc::clone(group), call)).collect()).await;
+            core.locks.request_all(wanted.iter().map(|group| (Rc::clone(group), call)).collect()).await;
             asked.extend(wanted);
         }
         core.locks.share_contention(call, calls);
@@ -67,7 +67,7 @@ pub(crate) fn lock_further(core: &Rc<Core>, groups: Vec<Rc<str>>) -> Option<ones
     let ((running, ended), this) = (oneshot::channel(), Rc::clone(core));
     let hold = async move {
         let locking = this.locking();
-        this.locks.ask_all(groups.into_iter().map(|group| (group, locking.call)).collect()).await;
+        this.locks.request_all(groups.into_iter().map(|group| (group, locking.call)).collect()).await;
         // The sender is only ever dropped.
         let _ = ended.await;
         next_task().await;

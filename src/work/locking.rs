@@ -21,7 +21,7 @@ impl Work<'_> {
             return Err(Interrupt::GroupHeld(Rc::clone(held).into()));
         }
         let is_commit = matches!(self.purpose, Purpose::CommitOf(_));
-        let wanted = |group: &&&Rc<str>| !is_commit && self.context.locks.is_wanted(group, self.caller());
+        let wanted = |group: &&&Rc<str>| !is_commit && self.context.locks.needs_request(group, self.caller());
         if let Some(wanted) = groups.iter().find(wanted) {
             return Err(Interrupt::NeedsLock(Rc::clone(wanted).into()));
         }
@@ -34,7 +34,7 @@ impl Work<'_> {
     /// Interrupts until the origin-wide locks of these groups have been requested.
     pub(crate) fn request_locks<'g>(&self, groups: impl Iterator<Item = &'g Rc<str>>) -> VerbResult<()> {
         let wanted: Vec<_> =
-            groups.filter(|group| self.context.locks.is_wanted(group, self.caller())).cloned().collect();
+            groups.filter(|group| self.context.locks.needs_request(group, self.caller())).cloned().collect();
         if wanted.is_empty() { Ok(()) } else { Err(Interrupt::NeedsLocks(wanted.into())) }
     }
 
@@ -49,7 +49,7 @@ impl Work<'_> {
     /// Whether the group is free, or ours already. A transaction takes it.
     pub(crate) fn try_lock(&self, group: &Rc<str>) -> VerbResult<bool> {
         if let Purpose::CommitOf(transaction) = self.purpose {
-            return Ok(self.context.locks.keep(group, transaction));
+            return Ok(self.context.locks.claim_for_commit(group, transaction));
         }
         let claim = match self.purpose {
             Purpose::Successor(transaction) if self.may_inherit(group) => {
@@ -58,9 +58,9 @@ impl Work<'_> {
             _ => self.context.locks.claim(group, self.caller(), self.now),
         };
         match claim {
-            Claim::Ours => Ok(true),
+            Claim::Granted => Ok(true),
             Claim::Held => Ok(false),
-            Claim::Wanted => Err(Interrupt::NeedsLock(Rc::clone(group).into())),
+            Claim::NeedsLock => Err(Interrupt::NeedsLock(Rc::clone(group).into())),
         }
     }
 
@@ -68,7 +68,7 @@ impl Work<'_> {
     /// call asks only once: a group that it had no reason to ask for then has got a reader since.
     pub(crate) fn is_abandoned(&self, group: &Rc<str>) -> VerbResult<bool> {
         let locks = &self.context.locks;
-        let may_ask = self.purpose == Purpose::Commit && (locks.is_held_here(group) || !locks.has_asked(self.call));
+        let may_ask = self.purpose == Purpose::Commit && (locks.is_held_here(group) || !locks.has_requested(self.call));
         Ok(may_ask && self.try_lock(group)?)
     }
 

@@ -26,7 +26,7 @@ use crate::context::group_locks::waiting::{Contention, Waiter};
 use crate::context::lease::Leases;
 use crate::context::locks::{Guard, Sharing};
 
-/// The call that asks for a group, and its transaction, if any.
+/// The call that claims a group, and its transaction, if any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Caller {
     pub(crate) call: u64,
@@ -37,11 +37,11 @@ pub(crate) struct Caller {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Claim {
     /// The caller may go on.
-    Ours,
+    Granted,
     /// Another transaction holds it, here or elsewhere.
     Held,
     /// It is not held in this context: the origin-wide lock must be requested first.
-    Wanted,
+    NeedsLock,
 }
 
 /// The transaction and calls in this context that hold a group. The lock is released when the last one finishes.
@@ -76,7 +76,7 @@ pub(crate) struct GroupLocks {
     leases: Option<Rc<Leases>>,
     groups: RefCell<Map<Rc<str>, Holders>>,
     /// Lock requests in flight, each with the other calls that await its result.
-    asking: RefCell<Map<Rc<str>, Vec<oneshot::Sender<()>>>>,
+    requests: RefCell<Map<Rc<str>, Vec<oneshot::Sender<()>>>>,
     calls: RefCell<Map<u64, Contention>>,
     /// What the running batch has claimed without a lock: see [`GroupLocks::assume`].
     assumed: RefCell<Option<Vec<Assumed>>>,
@@ -99,7 +99,7 @@ impl GroupLocks {
         if let Some(holders) = groups.get_mut(&**group) {
             if holders.transaction.is_some() && holders.transaction != caller.transaction {
                 drop(groups);
-                self.pass(group, caller.call);
+                self.note_contended(group, caller.call);
                 return Claim::Held;
             }
             if caller.transaction.is_some() {
@@ -110,10 +110,10 @@ impl GroupLocks {
             } else if !holders.calls.contains(&caller.call) {
                 holders.calls.push(caller.call);
             }
-            return Claim::Ours;
+            return Claim::Granted;
         }
         if self.is_elsewhere(group, caller.call) {
-            self.pass(group, caller.call);
+            self.note_contended(group, caller.call);
             return Claim::Held;
         }
         if self.is_shared() {
@@ -122,16 +122,16 @@ impl GroupLocks {
                     if !assumed.iter().any(|(other, _)| other == group) {
                         assumed.push((Rc::clone(group), caller.call));
                     }
-                    Claim::Ours
+                    Claim::Granted
                 }
-                _ => Claim::Wanted,
+                _ => Claim::NeedsLock,
             };
         }
         if caller.transaction.is_some() {
             let (transaction, claimed_in) = (caller.transaction, Some(caller.call));
             groups.insert(Rc::clone(group), Holders { transaction, claimed_in, claimed_at: now, ..Holders::default() });
         }
-        Claim::Ours
+        Claim::Granted
     }
 
     /// Keeps a group that only calls of this context hold from being released before `call` ends.
@@ -146,7 +146,7 @@ impl GroupLocks {
 
     /// Claims a group for a committing transaction, without the origin-wide lock. Either it held the group all along,
     /// or the commit's own checks find out that it did not.
-    pub(crate) fn keep(&self, group: &Rc<str>, transaction: u64) -> bool {
+    pub(crate) fn claim_for_commit(&self, group: &Rc<str>, transaction: u64) -> bool {
         let mut groups = self.groups.borrow_mut();
         match groups.get_mut(&**group) {
             Some(holders) => *holders.transaction.get_or_insert(transaction) == transaction,
@@ -166,17 +166,17 @@ impl GroupLocks {
         }
     }
 
-    /// The negation of [`Self::is_held_by_another`]. Also records a held group as skipped by the call.
+    /// The negation of [`Self::is_held_by_another`]. Also records a held group as contended for the call.
     pub(crate) fn is_free(&self, group: &Rc<str>, caller: Caller) -> bool {
         let is_free = !self.is_held_by_another(group, caller);
         if !is_free {
-            self.pass(group, caller.call);
+            self.note_contended(group, caller.call);
         }
         is_free
     }
 
     /// Whether the origin-wide lock must be requested before the caller can have the group.
-    pub(crate) fn is_wanted(&self, group: &Rc<str>, caller: Caller) -> bool {
+    pub(crate) fn needs_request(&self, group: &Rc<str>, caller: Caller) -> bool {
         let is_assumed = caller.transaction.is_none() && self.assumed.borrow().is_some();
         self.is_shared() && !is_assumed && !self.groups.borrow().contains_key(&**group)
     }
@@ -225,7 +225,7 @@ impl GroupLocks {
     }
 
     /// Forgets which groups a call found held.
-    pub(crate) fn look_again(&self, call: u64) {
+    pub(crate) fn forget_contention(&self, call: u64) {
         self.calls.borrow_mut().remove(&call);
     }
 

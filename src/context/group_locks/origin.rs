@@ -12,11 +12,11 @@ use crate::store::Tx;
 
 impl GroupLocks {
     /// Requests the lock of a group that is not held here, without queueing. [`GroupLocks::claim`] then gives the result.
-    pub(crate) async fn ask(&self, group: &Rc<str>, call: u64) {
+    pub(crate) async fn request(&self, group: &Rc<str>, call: u64) {
         if !self.is_shared() || self.groups.borrow().contains_key(&**group) {
             return;
         }
-        let answered = self.asking.borrow_mut().get_mut(&**group).map(|others| {
+        let answered = self.requests.borrow_mut().get_mut(&**group).map(|others| {
             let (sender, receiver) = oneshot::channel();
             others.push(sender);
             receiver
@@ -26,32 +26,29 @@ impl GroupLocks {
             let _ = answered.await;
             return;
         }
-        self.asking.borrow_mut().insert(Rc::clone(group), Vec::new());
-        let asking = Asking { locks: self, group };
-        let holders = self.take(group).await;
-        drop(asking);
+        self.requests.borrow_mut().insert(Rc::clone(group), Vec::new());
+        let pending = PendingRequest { locks: self, group };
+        let holders = self.try_acquire(group).await;
+        drop(pending);
         match holders {
-            Some(holders) => self.got(group, call, holders),
-            None => {
-                if !self.groups.borrow().contains_key(&**group) {
-                    self.calls.borrow_mut().change(call, |contention| contention.elsewhere.push(Rc::clone(group)));
-                }
-            }
+            Some(holders) => self.note_granted(group, call, holders),
+            None if self.is_held_here(group) => {}
+            None => self.calls.borrow_mut().change(call, |contention| contention.elsewhere.push(Rc::clone(group))),
         }
     }
 
     /// Whether a request for an origin-wide lock has been answered.
-    pub(crate) fn has_asked(&self, call: u64) -> bool {
+    pub(crate) fn has_requested(&self, call: u64) -> bool {
         let is_granted = |holders: &Holders| holders.calls.contains(&call);
         self.is_shared() && (self.groups.borrow().values().any(is_granted) || !self.elsewhere(call).is_empty())
     }
 
     /// Whether requesting a lock needs no storage transaction.
-    pub(crate) fn are_asked_for_cheaply(&self) -> bool {
+    pub(crate) fn are_cheap(&self) -> bool {
         !matches!(self.sharing, Sharing::Leases)
     }
 
-    async fn take(&self, group: &Rc<str>) -> Option<Holders> {
+    async fn try_acquire(&self, group: &Rc<str>) -> Option<Holders> {
         let (mut guard, mut has_lease, number) = (None, false, self.next_number());
         if let Sharing::Locks(origin) = &self.sharing {
             guard = Some(origin.try_lock(group).await?).filter(|guard| !guard.is::<NoLock>());
@@ -104,9 +101,9 @@ impl GroupLocks {
     }
 
     /// Requests several locks concurrently.
-    pub(crate) async fn ask_all(&self, wanted: Vec<Assumed>) {
+    pub(crate) async fn request_all(&self, wanted: Vec<Assumed>) {
         if self.is_shared() {
-            join_all(wanted.iter().map(|(group, call)| self.ask(group, *call))).await;
+            join_all(wanted.iter().map(|(group, call)| self.request(group, *call))).await;
         }
     }
 
@@ -115,8 +112,8 @@ impl GroupLocks {
         if let Sharing::Locks(origin) = &self.sharing {
             let guard = origin.lock(group).await;
             if !guard.is::<NoLock>() {
-                self.look_again(call);
-                return self.got(group, call, Holders { guard: Some(guard), ..self.holding() });
+                self.forget_contention(call);
+                return self.note_granted(group, call, Holders { guard: Some(guard), ..self.holding() });
             }
         }
         match &self.leases {
@@ -125,11 +122,11 @@ impl GroupLocks {
         }
     }
 
-    fn got(&self, group: &Rc<str>, call: u64, new: Holders) {
+    fn note_granted(&self, group: &Rc<str>, call: u64, new: Holders) {
         self.takeovers.cancel(group);
         let mut groups = self.groups.borrow_mut();
         groups.change(Rc::clone(group), |holders| {
-            // A commit may have claimed the group meanwhile, through `keep`.
+            // A commit may have claimed the group meanwhile, through `claim_for_commit`.
             let (transaction, mut calls) = (holders.transaction, std::mem::take(&mut holders.calls));
             calls.push(call);
             *holders = Holders { transaction, calls, ..new };
@@ -178,7 +175,7 @@ impl GroupLocks {
     }
 
     /// Records that the commit of a transaction deleted its leases.
-    pub(crate) fn given_back(&self, transaction: u64) {
+    pub(crate) fn leases_deleted(&self, transaction: u64) {
         let mut had_lease = false;
         for holders in self.groups.borrow_mut().values_mut() {
             if holders.transaction == Some(transaction) && std::mem::take(&mut holders.has_lease) {
@@ -217,14 +214,14 @@ impl GroupLocks {
 }
 
 /// On drop, wakes the calls that await the same lock request, even if the requesting call was cancelled.
-struct Asking<'a> {
+struct PendingRequest<'a> {
     locks: &'a GroupLocks,
     group: &'a Rc<str>,
 }
 
-impl Drop for Asking<'_> {
+impl Drop for PendingRequest<'_> {
     fn drop(&mut self) {
-        let others = self.locks.asking.borrow_mut().remove(&**self.group);
+        let others = self.locks.requests.borrow_mut().remove(&**self.group);
         for other in others.into_iter().flatten() {
             _ = other.send(());
         }

@@ -32,17 +32,17 @@ impl GroupLocks {
         self.groups.borrow().get(group).and_then(|holders| holders.transaction).is_some_and(|of| self.is_committing(of))
     }
 
-    /// Gives the group of a committing transaction to `successor`. `Wanted`: it has to be released and requested again.
+    /// Gives the group of a committing transaction to `successor`. `NeedsLock`: it has to be released and requested again.
     pub(crate) fn inherit(&self, group: &Rc<str>, successor: u64, now: Instant) -> Claim {
         let mut groups = self.groups.borrow_mut();
         // The commit deletes a lease.
         let holders = groups.get_mut(&**group).filter(|holders| !holders.has_lease);
         let Some(holders) = holders.filter(|holders| holders.successors < MOST && now - holders.claimed_at < LONGEST)
         else {
-            return Claim::Wanted;
+            return Claim::NeedsLock;
         };
         holders.predecessor = holders.transaction.replace(successor);
         holders.successors += 1;
-        Claim::Ours
+        Claim::Granted
     }
 }

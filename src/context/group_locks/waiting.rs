@@ -17,7 +17,7 @@ pub(super) struct Contention {
     /// Groups that other contexts hold.
     pub(super) elsewhere: Vec<Rc<str>>,
     /// The groups that the call could not get, and the first of them.
-    passed: Groups,
+    contended: Groups,
     first: Option<Rc<str>>,
     /// One of them may have been released since.
     is_outdated: bool,
@@ -27,10 +27,10 @@ pub(super) struct Contention {
 pub(super) type Waiter = (Groups, oneshot::Sender<()>);
 
 impl GroupLocks {
-    pub(super) fn pass(&self, group: &Rc<str>, call: u64) {
+    pub(super) fn note_contended(&self, group: &Rc<str>, call: u64) {
         self.calls.borrow_mut().change(call, |contention| {
             contention.first.get_or_insert_with(|| Rc::clone(group));
-            contention.passed.insert(Rc::clone(group), ());
+            contention.contended.insert(Rc::clone(group), ());
         });
     }
 
@@ -38,7 +38,7 @@ impl GroupLocks {
     /// of its transaction. If another context holds the first group, it queues for that lock, so that a rollback or a
     /// crash there wakes it too. `wakes`: the result of [`Self::wakes`] before the attempt.
     pub(crate) fn released(&self, call: u64, wakes: u64) -> LocalBoxFuture<'_, ()> {
-        let Contention { elsewhere, passed, first, is_outdated } =
+        let Contention { elsewhere, contended, first, is_outdated } =
             self.calls.borrow_mut().remove(&call).unwrap_or_default();
         self.finish(call);
         let Some(first) = first else { return std::future::pending().boxed_local() };
@@ -46,7 +46,7 @@ impl GroupLocks {
         if !is_outdated && wakes == self.wakes() {
             let mut waiting = self.waiting.borrow_mut();
             waiting.retain(|(_, sender)| !sender.is_canceled());
-            waiting.push((passed, sender));
+            waiting.push((contended, sender));
         }
         if !elsewhere.contains(&first) {
             return receiver.map(drop).boxed_local();
@@ -67,14 +67,14 @@ impl GroupLocks {
 
     /// Wakes the calls that could not get one of these groups.
     pub(super) fn wake_for(&self, groups: &[Rc<str>]) {
-        self.wake_where(&|passed| groups.iter().any(|group| passed.contains_key(group)));
+        self.wake_where(&|contended| groups.iter().any(|group| contended.contains_key(group)));
     }
 
-    fn wake_where(&self, is_meant: &dyn Fn(&Groups) -> bool) {
+    fn wake_where(&self, matches: &dyn Fn(&Groups) -> bool) {
         for contention in self.calls.borrow_mut().values_mut() {
-            contention.is_outdated |= is_meant(&contention.passed);
+            contention.is_outdated |= matches(&contention.contended);
         }
         // Dropping a sender wakes its call.
-        self.waiting.borrow_mut().retain(|(passed, _)| !is_meant(passed));
+        self.waiting.borrow_mut().retain(|(contended, _)| !matches(contended));
     }
 }

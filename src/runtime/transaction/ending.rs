@@ -38,7 +38,7 @@ impl Transaction {
                 Ok(()) => self.store_repaired(all).await,
                 refused => refused,
             };
-            stored.inspect(|()| self.core.locks.given_back(self.number))
+            stored.inspect(|()| self.core.locks.leases_deleted(self.number))
         };
         if self.reopen_after(&outcome) {
             self.return_state(state);

@@ -17,9 +17,9 @@ impl Transaction {
         let (core, locking) = (&self.core, self.core.locking());
         let caller = Caller { call: locking.call, transaction: Some(self.number) };
         let claim = async || match core.locks.claim(&group, caller, core.host.clock.now()) {
-            Claim::Ours => Ok(()),
+            Claim::Granted => Ok(()),
             Claim::Held => Err(Interrupt::GroupHeld(Rc::clone(&group).into())),
-            Claim::Wanted => Err(Interrupt::NeedsLock(Rc::clone(&group).into())),
+            Claim::NeedsLock => Err(Interrupt::NeedsLock(Rc::clone(&group).into())),
         };
         let held = with_groups(core, self.lock_timeout, caller.call, Vec::new(), claim).await;
         core.ensure_heartbeat();
