@@ -9,8 +9,8 @@ use super::phase::Activity;
 use crate::base::ids::text;
 use crate::model::delayed::run::read_ids;
 use crate::model::record::float;
-use crate::model::{RowFilter, Rows};
-use crate::views::Extent;
+use crate::model::{RowFilter, Rows, Status};
+use crate::views::{Extent, Position};
 
 impl Activation {
     /// Brings the index up to date.
@@ -95,8 +95,8 @@ impl Activation {
     }
 
     /// A page of ready messages, and their destinations. Moves `position` to the next page.
-    async fn list(&self, filter: RowFilter, position: &mut Option<Vec<f64>>) -> Option<(Vec<Rows>, Vec<Rc<str>>)> {
-        let filter = RowFilter { status: Some(vec![1.0]), ..filter };
+    async fn list(&self, filter: RowFilter, position: &mut Option<Position>) -> Option<(Vec<Rows>, Vec<Rc<str>>)> {
+        let filter = RowFilter { status: Some(vec![Status::Ready.number().into()]), ..filter };
         let page = self.broker.select(&self.settings.queue, &filter, position.as_deref(), Extent::Page).await.ok()?;
         *position = page.next;
         let destinations = self.destinations(&page.rows).await?;

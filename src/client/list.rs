@@ -16,7 +16,7 @@ use super::error::Result;
 use super::time::instant;
 use crate::base::Instant;
 use crate::broker::Broker;
-use crate::views::{Extent, Page};
+use crate::views::{Extent, Page, Position};
 
 /// A list of `T`s that may be long. `F` says which filters it has. Set them before you read it. Each one
 /// narrows the list, so two that contradict each other leave it empty.
@@ -46,7 +46,6 @@ pub struct List<T, F = ()> {
     next: NextPage<T>,
 }
 
-type Position = Vec<f64>;
 type Read<T, F> = Box<dyn Fn(F, Option<Position>, Extent) -> Reading<T>>;
 type Reading<T> = LocalBoxFuture<'static, Result<Page<T>>>;
 

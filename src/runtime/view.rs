@@ -114,13 +114,16 @@ pub enum Extent {
     All,
 }
 
+/// Where a page of a view begins. Only that view knows what the numbers mean.
+pub(crate) type Position = Vec<f64>;
+
 /// A part of a view, and where the next one begins.
 #[derive(Clone, Debug, Serialize)]
 pub struct Page<T> {
     /// The rows.
     pub rows: Vec<T>,
     /// The position to pass for the next page. `None`: this is the last.
-    pub next: Option<Vec<f64>>,
+    pub next: Option<Position>,
 }
 
 /// Which state a view shows, and which part of it. Every read of a view goes through it.

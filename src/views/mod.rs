@@ -26,7 +26,7 @@ mod streams;
 pub(crate) mod transmission;
 mod waits;
 
-pub(crate) use crate::runtime::view::{Extent, Page, View, Viewpoint};
+pub(crate) use crate::runtime::view::{Extent, Page, Position, View, Viewpoint};
 
 /// The most rows, and bytes of bodies, in a page.
 pub(crate) const PAGE_ROWS: u64 = 256;
