@@ -150,7 +150,6 @@ impl Attempts {
         };
         let counted = driver.run(Purpose::Commit, begin).await?;
         driver.hand_over().await?;
-        reader.core.speculation.forget();
         self.note_marks(consumes);
         let Some(Counted { queue, is_poison }) = counted else { return Ok(None) };
         let catalog = driver.catalog;

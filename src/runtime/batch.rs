@@ -4,7 +4,6 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_channel::oneshot;
-use futures_util::future::join;
 
 use crate::base::{Error, ErrorCode, Value};
 use crate::context::lease;
@@ -79,19 +78,10 @@ impl Core {
                 }
             }
         }
-        let bytes = batch.iter().map(|command| command.needs.bytes).sum();
-        let assumed = self.speculation.assume(&reads, bytes, &mut changes);
-        let assumed = assumed.map(|records| (records, std::mem::take(&mut reads)));
-        let check = async {
-            match assumed {
-                Some((records, reads)) => records.are_stored(tx, reads).await,
-                None => Ok(true),
-            }
-        };
         let only = if let [only] = batch { Some(&only.dropped_rows) } else { None };
         changes.defers_dropped_rows = only.is_some_and(|rows| matches!(*rows.borrow(), DroppedRows::Deferred(_)));
         let mut driver = Driver::new(self, tx, &mut reads, &mut changes);
-        let (is_current, results) = join(check, run_verbs(&mut driver, batch, forecasts, is_stale)).await;
+        let results = run_verbs(&mut driver, batch, forecasts, is_stale).await;
         let catalog = driver.catalog;
         match only {
             Some(rows) if changes.defers_dropped_rows => {
@@ -99,11 +89,6 @@ impl Core {
             }
             Some(rows) if changes.has_dropped_rows => _ = rows.replace(DroppedRows::Written),
             _ => {}
-        }
-        match is_current {
-            Ok(true) => {}
-            Err(error) if !error.is_corrupt() => return Err(error.into()),
-            _ => return Err(Interrupt::StaleRecords),
         }
         changes.notification.settle();
         Ok((results?, changes, catalog))
@@ -159,7 +144,6 @@ async fn run_verbs(
     if driver.run(Purpose::Commit, retention::enforce_limits).await? {
         driver.hand_over().await?;
     }
-    tx.flush()?;
     Ok(results)
 }
 

@@ -34,8 +34,6 @@ const LOCK_REQUESTS: u32 = 4;
 enum Restart {
     /// Its verbs need these locks. The whole batch waits for them, so that the verbs stay in order.
     MissingLocks(Vec<Assumed>),
-    /// It ran on cached records that have changed.
-    StaleRecords,
     /// Another context has changed the definitions.
     StaleCatalog,
     /// A suspension or a lost value has ended the storage transaction.
@@ -65,7 +63,6 @@ impl Restarts {
     fn decide(&self, core: &Core, interrupt: Interrupt, assumed: Vec<Assumed>, closings: u64) -> Result<Restart> {
         match interrupt {
             Interrupt::NeedsLock(_) if !assumed.is_empty() => Ok(Restart::MissingLocks(assumed)),
-            Interrupt::StaleRecords => Ok(Restart::StaleRecords),
             Interrupt::StaleCatalog if !self.had_stale_catalog => Ok(Restart::StaleCatalog),
             Interrupt::Failed(error) if core.was_cut_off(&error, closings) => Ok(Restart::CutOff),
             Interrupt::Failed(error) if error.is_rolled_back() && !self.had_storage_failure => {
@@ -121,7 +118,6 @@ impl Core {
                     restarts.lock_requests += 1;
                     self.locks.request_all(wanted).await;
                 }
-                Restart::StaleRecords => self.speculation.missed(),
                 Restart::StaleCatalog => restarts.had_stale_catalog = true,
                 Restart::CutOff => {}
                 Restart::StorageFailed => {
@@ -168,7 +164,6 @@ impl Core {
         let later = if has_tasks { changes.notification.split_off_states() } else { Vec::new() };
         self.announce(&changes.notification);
         self.watch_unrouted(&changes);
-        self.speculation.keep(&changes);
         self.heads.apply(changes.index_changes);
         sweeper::after_commit(self);
         later

@@ -18,7 +18,6 @@ use crate::runtime::leaving::Leaving;
 use crate::runtime::poller::{Poller, first_due};
 use crate::runtime::reserve::Reserve;
 use crate::runtime::right_of_way::Ways;
-use crate::runtime::speculation::Speculation;
 use crate::runtime::staged::Sources;
 use crate::runtime::subjects::{DelayedBackend, Router};
 use crate::runtime::transaction::Transaction;
@@ -58,7 +57,6 @@ pub(crate) struct Core {
     pub(super) ways: Ways,
     pub(super) reserve: Reserve,
     pub(super) upgrade: Upgrade,
-    pub(crate) speculation: Speculation,
     pub(crate) poller: Poller,
     pub(crate) unrouted: Unrouted,
     pub(crate) sources: Sources,
@@ -117,7 +115,6 @@ impl Core {
             ways: Ways::default(),
             reserve: Reserve::default(),
             upgrade,
-            speculation: Speculation::default(),
             poller: Poller::default(),
             unrouted: Unrouted::default(),
             sources,
@@ -274,7 +271,6 @@ impl Core {
 
     /// Delivers a notification to this context's waiting readers and listeners.
     pub(crate) fn publish_locally(&self, notification: &Notification) {
-        self.speculation.forget();
         self.wake.notify(&notification.queues, notification.subjects.names());
         self.tell_observers(notification);
         // A copy: a listener may open or close brokers.

@@ -4,7 +4,7 @@
 //! | Subject | Modules |
 //! |---|---|
 //! | A commit | [`commit`] queues the verbs and retries, [`batch`] runs them together, and [`driver`] runs one |
-//! | Fewer requests | `speculation` runs verbs on cached records, `forecast` requests locks ahead, and `range_deletes` joins deletes |
+//! | Fewer requests | `forecast` requests locks ahead, and `range_deletes` joins deletes |
 //! | Waiting | [`poller`] sleeps until something is due, and [`wait_for`] until a message may have arrived |
 //! | A failed poll | [`poller`] picks one of the [`breakers`] |
 //! | A holder that has stopped | [`takeover`] steals its lock when its [`heartbeat`] ends. The time limit is in `context::lease` |
@@ -34,7 +34,6 @@ mod reserve;
 mod rest;
 mod right_of_way;
 pub(crate) mod skipper;
-mod speculation;
 pub(crate) mod staged;
 pub(crate) mod subjects;
 pub(crate) mod suspend;

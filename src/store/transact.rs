@@ -118,8 +118,7 @@ impl Tx {
         waiting.retain(|change| change.key_put_into(store).is_none_or(|key| !replaced.contains_key(key)));
     }
 
-    /// Issues the writes now, instead of before the next read or the commit.
-    pub(crate) fn flush(&self) -> Result<()> {
+    fn flush(&self) -> Result<()> {
         let changes = self.changes.take();
         for change in changes {
             self.session.write(change)?;

@@ -20,8 +20,6 @@ pub(crate) enum Interrupt {
     /// The definitions changed in another context. They are read, and the verb runs again with them. Once is enough,
     /// because both happen in one storage transaction.
     StaleCatalog,
-    /// The batch ran against cached records that have changed. It runs again after reading them.
-    StaleRecords,
     /// Another transaction holds this group. The call waits for a release, for up to `lockTimeout`.
     GroupHeld(Box<Rc<str>>),
     /// The origin-wide lock of this group is needed. It is requested outside the storage transaction, and the verb runs
@@ -60,7 +58,7 @@ impl From<Interrupt> for Error {
             )
             .with("store", StoreName::Queues.name()),
             // These say nothing about the stored data.
-            Interrupt::StaleRecords | Interrupt::NeedsFlush | Interrupt::NeedsRead | Interrupt::NeedsLocks(_) | Interrupt::Expired(_) => Self::new(
+            Interrupt::NeedsFlush | Interrupt::NeedsRead | Interrupt::NeedsLocks(_) | Interrupt::Expired(_) => Self::new(
                 ErrorCode::StorageUnavailable,
                 "The broker was interrupted and could not finish the call. Nothing was written: try again, and report it if it goes on.",
             ),
@@ -126,7 +124,7 @@ mod tests {
 
     #[test]
     fn an_interrupt_that_escapes_is_retryable_and_advises_no_deletion() {
-        for error in [Interrupt::NeedsRead, Interrupt::NeedsFlush, Interrupt::StaleRecords].map(Error::from) {
+        for error in [Interrupt::NeedsRead, Interrupt::NeedsFlush].map(Error::from) {
             assert!(error.is_retryable() && !error.to_string().contains("delete the broker"), "{error}");
         }
         assert!(!Error::from(Interrupt::StaleCatalog).to_string().contains("deleteBroker"));

@@ -183,12 +183,6 @@ impl ReadSet {
         self.requests.is_empty() && self.conversations.is_empty() && self.queues.is_empty()
     }
 
-    /// The conversations and queues that are queued, and whether [`Numbers`] is. `None` if anything else is queued.
-    pub(crate) fn only_records(&self) -> Option<(&[u64], &[u32], bool)> {
-        let numbers = self.requests.contains_key(&Request::Get(StoreName::Meta, Numbers::key()));
-        (self.requests.len() == usize::from(numbers)).then_some((&self.conversations, &self.queues, numbers))
-    }
-
     /// Fetches all queued requests concurrently.
     pub(crate) async fn fetch(&mut self, tx: &Tx, changes: &mut ChangeSet) -> Result<()> {
         while !self.is_complete() {
@@ -198,7 +192,7 @@ impl ReadSet {
     }
 
     /// One read phase. It leaves conversations queued that a ranged read has not found.
-    pub(crate) async fn fetch_once(&mut self, tx: &Tx, changes: &mut ChangeSet) -> Result<()> {
+    async fn fetch_once(&mut self, tx: &Tx, changes: &mut ChangeSet) -> Result<()> {
         let mut conversations = std::mem::take(&mut self.conversations);
         let span = if std::mem::take(&mut self.has_tried_span) { None } else { dense_span(&conversations) };
         if span.is_some() {

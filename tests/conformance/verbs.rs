@@ -25,7 +25,7 @@ mod retention;
 mod retention_bounds;
 mod reuse;
 mod send;
-mod speculation;
+mod shared_records;
 mod successor;
 mod sweep;
 mod timers;

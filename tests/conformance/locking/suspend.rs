@@ -243,7 +243,6 @@ async fn a_storage_transaction_that_was_cut_off_is_begun_again(shop: &Shop) {
             for read in [Operation::Get, Operation::GetRange, Operation::GetKeys] {
                 shop.faults.plan(read, 1, Fault::Delay);
             }
-            // A task later, IndexedDB may have committed speculative writes, because only the answer is held back.
             shop.faults.holding().await;
             put_away(shop).await;
             shop.faults.clear();

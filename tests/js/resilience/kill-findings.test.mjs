@@ -26,9 +26,8 @@ withPages("two tabs do not pass a failing batch back and forth", 2, async (pages
   }), ["poison"]);
 }, { locks: true });
 
-async function stallAtFirstWrite(h, _, isCached) {
+async function stallAtFirstWrite(h) {
   const broker = await h.open({ definitions: { queues: { work: {}, other: {} } } });
-  if (isCached) await broker.enqueue("work", "caches the lane");
   let stalled;
   let ended;
   h.patch(globalThis, "queueMicrotask", (original) => (task) => (stalled ? stalled.push(task) : original(task)));
@@ -44,13 +43,12 @@ async function stallAtFirstWrite(h, _, isCached) {
     }
     return original.apply(this, given);
   });
-  // The receive shares the storage transaction, and reads after the enqueue has written. With a cached lane, the enqueue's own reads end later.
-  await Promise.all([broker.enqueue("work", "once"), isCached || broker.receive("other")]);
-  h.equal([ended, await broker.count("work")], ["abort", isCached ? 2 : 1]);
+  // The receive shares the storage transaction, and reads after the enqueue has written.
+  await Promise.all([broker.enqueue("work", "once"), broker.receive("other")]);
+  h.equal([ended, await broker.count("work")], ["abort", 1]);
 }
 
-inFreshPage("a storage transaction does not commit half of its work when microtasks stall, as in Firefox during window.open", stallAtFirstWrite, { argument: false });
-inFreshPage("a storage transaction does not commit before it has checked its cached records when microtasks stall", stallAtFirstWrite, { argument: true });
+inFreshPage("a storage transaction does not commit half of its work when microtasks stall, as in Firefox during window.open", stallAtFirstWrite);
 
 inFreshPage("a commit that WebKit's dying network process leaves unanswered is not repeated", async (h) => {
   const broker = await h.open({ definitions: { queues: { work: {} } } });

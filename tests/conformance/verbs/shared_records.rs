@@ -1,28 +1,12 @@
-//! A commit that runs against cached records, and checks them before it commits.
+//! Two tabs that take turns to change the same records.
 
 use pocket_broker::engine::definitions::QueueOptions;
-use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::store::Operation;
 use pocket_broker::engine::{Broker, Delay, EnqueueOptions};
 
-use super::super::support::host::tick;
 use super::super::support::shop::{Shop, keyed};
 
 const QUEUE: &str = "kitchen";
-
-#[apply(mount_with_locks)]
-async fn writes_do_not_wait_for_reads_of_cached_records(shop: &Shop) {
-    shop.enqueue_key(QUEUE, "a", "1").await;
-    shop.faults.reset_counts();
-    shop.faults.plan(Operation::Get, 1, Fault::Delay);
-    let watch = async {
-        while shop.faults.held() == 0 {
-            tick().await;
-        }
-        assert_eq!((shop.faults.writes(), shop.faults.calls(Operation::Commit)), (3, 0));
-        shop.faults.release();
-    };
-    futures_util::future::join(shop.enqueue_key(QUEUE, "a", "2"), watch).await;
-}
 
 #[apply(mount_with_locks)]
 async fn a_change_by_another_tab_is_not_overwritten(shop: &Shop) {
@@ -33,7 +17,7 @@ async fn a_change_by_another_tab_is_not_overwritten(shop: &Shop) {
         other.enqueue(QUEUE, vec![shop.message("DEFAULT", "theirs")], keyed("a")).await.expect("it is stored");
         shop.enqueue_key(QUEUE, "a", "ours").await;
     }
-    assert_eq!(shop.faults.calls(Operation::Begin), 22, "each tab rolls back once, and then reads first");
+    assert_eq!(shop.faults.calls(Operation::Begin), 20, "no commit runs twice");
     assert_eq!(shop.receive(QUEUE).await.len(), 21);
     other.close().await;
 }
@@ -49,14 +33,14 @@ async fn a_delayed_message_of_another_tab_and_queue_is_not_overwritten(shop: &Sh
     delay(&other, "counter").await;
     shop.faults.reset_counts();
     delay(&shop.broker, QUEUE).await;
-    assert_eq!(shop.faults.calls(Operation::Begin), 2, "the cached numbers are stale, so it rolls back once");
+    assert_eq!(shop.faults.calls(Operation::Begin), 1, "the commit does not run twice");
     shop.pass(5.0).await;
     assert_eq!((shop.receive(QUEUE).await.len(), shop.receive("counter").await.len()), (2, 1));
     other.close().await;
 }
 
 #[apply(mount_with_locks)]
-async fn an_enqueue_succeeds_if_only_a_stale_cached_record_says_the_queue_is_full(shop: &Shop) {
+async fn an_enqueue_succeeds_after_another_tab_has_made_room(shop: &Shop) {
     let limits = QueueOptions { max_length: Some(2.0), ..QueueOptions::default() };
     shop.broker.alter_queue(QUEUE, limits).await.expect("the queue exists");
     let other = shop.another_tab().await;
