@@ -1,4 +1,4 @@
-//! Generates `pkg/src/wasm/generated.ts` from the error codes, from [`CONSTANTS`] and from the types in `src` that derive
+//! Generates `pkg/src/wasm/generated.ts` from the error codes, from [`CONSTANTS`], from [`EXPORTS`] and from the types in `src` that derive
 //! `Deserialize` or `Serialize`.
 //!
 //! Half of those types exist only on wasm32, where a derive such as ts-rs would need a build of its own. So this reads
@@ -16,11 +16,16 @@ use serde_derive_internals::ast::{Container, Data, Field, Style, Variant};
 use serde_derive_internals::attr::TagType;
 use serde_derive_internals::name::MultiName;
 use serde_derive_internals::{Ctxt, Derive};
+use syn::parse::ParseStream;
 use syn::punctuated::Punctuated;
 use syn::visit::{self, Visit};
-use syn::{DeriveInput, Expr, ExprLit, GenericArgument, Item, Lit, PathArguments, Token, Type};
+use syn::{
+    Block, DeriveInput, Expr, ExprLit, FnArg, GenericArgument, Ident, Item, ItemFn, ItemMacro, Lit, Pat, PatType,
+    PathArguments, ReturnType, Stmt, Token, Type,
+};
 
 const FILE: &str = "pkg/src/wasm/generated.ts";
+const EXPORTS: &str = "src/wasm/exports.rs";
 const COMMAND: &str = "SAVE_TYPES=1 cargo test --test boundary";
 
 /// The constants that the package needs too: the name there, then the file and the name in Rust.
@@ -212,6 +217,47 @@ fn literals<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     names.into_iter().map(|name| format!("{name:?}")).collect::<Vec<_>>().join(" | ")
 }
 
+/// Reads one `exports!(Class.field: Type, … as name => { functions })`.
+fn table(input: ParseStream) -> syn::Result<(Vec<String>, Vec<Stmt>)> {
+    let mut classes = Vec::new();
+    while input.parse::<Option<Token![as]>>()?.is_none() {
+        classes.push(input.parse::<Ident>()?.to_string());
+        let _: (Token![.], Ident, Token![:], Ident) = (input.parse()?, input.parse()?, input.parse()?, input.parse()?);
+        input.parse::<Option<Token![,]>>()?;
+    }
+    let _: (Ident, Token![=>]) = (input.parse()?, input.parse()?);
+    Ok((classes, input.parse::<Block>()?.stmts))
+}
+
+/// An interface for each class in the tables of [`EXPORTS`], with the signatures of its functions there.
+fn exports(types: &Types, root: &Path) -> String {
+    let input = &syn::parse_str("struct Exports;").unwrap();
+    let translate = |rust: &Type, direction| Translator { types, input, direction }.translate(rust);
+    let mut interfaces = BTreeMap::<String, String>::new();
+    for item in syn::parse_file(&fs::read_to_string(root.join(EXPORTS)).unwrap()).unwrap().items {
+        let Item::Macro(ItemMacro { ident: None, mac, .. }) = item else { continue };
+        let (classes, functions) = mac.parse_body_with(table).unwrap();
+        for function in functions {
+            let Stmt::Item(Item::Fn(ItemFn { sig, .. })) = function else { panic!("{EXPORTS} has only functions") };
+            let mut parameters = Vec::new();
+            for argument in &sig.inputs {
+                let FnArg::Typed(PatType { pat, ty, .. }) = argument else { panic!("`{}` has `self`", sig.ident) };
+                let Pat::Ident(name) = &**pat else { panic!("an argument of `{}` has no name", sig.ident) };
+                parameters.push(format!("{}: {}", name.ident, translate(ty, Derive::Deserialize)));
+            }
+            let output = match &sig.output {
+                ReturnType::Type(_, output) => translate(output, Derive::Serialize),
+                ReturnType::Default => "void".into(),
+            };
+            let signature = format!("  {}({}): Promise<{output}>;\n", sig.ident, parameters.join(", "));
+            for class in &classes {
+                interfaces.entry(class.clone()).or_default().push_str(&signature);
+            }
+        }
+    }
+    interfaces.iter().map(|(class, methods)| format!("export interface {class}Exports {{\n{methods}}}\n")).collect()
+}
+
 /// The value of a constant, in TypeScript.
 fn constant(file: &Path, name: &str) -> String {
     for item in syn::parse_file(&fs::read_to_string(file).unwrap()).unwrap().items {
@@ -258,6 +304,7 @@ fn the_generated_typescript_matches_the_rust_types() {
         CONSTANTS.map(|(name, file, rust)| format!("export const {name} = {};", constant(&root.join(file), rust)));
     let declarations: String =
         types.declarations().chain([codes]).chain(constants).map(|declaration| wrap(&declaration)).collect();
+    let declarations = declarations + &exports(&types, root);
     let expected = format!("// Generated from the Rust types and constants by `{COMMAND}`.\n\n{declarations}");
 
     if env::var_os("SAVE_TYPES").is_some() {

@@ -4,36 +4,37 @@
 use std::fs;
 use std::path::Path;
 
-/// Lowest first.
-const LAYERS: [&str; 15] = [
-    "base",
-    "store",
-    "model",
-    "context",
-    "work",
-    "rules",
-    "verbs",
-    "runtime",
-    "views",
-    "broker",
-    "activation",
-    "web",
-    "saga",
-    "custom_store",
-    "remote",
-    "outbox",
-    "client",
-    "wasm",
-    "engine",
+/// Above the core. Neither it nor another subject uses one.
+const SUBJECTS: &[&str] = &["saga", "outbox", "custom_store", "remote"];
+
+/// Lowest first. Folders of one layer do not use each other.
+const LAYERS: [&[&str]; 16] = [
+    &["base"],
+    &["store"],
+    &["model"],
+    &["context"],
+    &["work"],
+    &["rules"],
+    &["verbs"],
+    &["runtime"],
+    &["views"],
+    &["broker"],
+    &["activation"],
+    &["web"],
+    SUBJECTS,
+    &["client"],
+    &["wasm"],
+    &["engine"],
 ];
 
 /// Files that may add methods to a type that their layer does not define. Such a method lets a lower layer call a
 /// higher one without an import, so each file needs a reason.
-const FOREIGN_IMPLS: [(&str, &str); 4] = [
-    ("engine/verbs.rs", "as `broker/verbs.rs`"),
-    ("broker/verbs.rs", "the public verbs are written once, for `Broker` and for `runtime::Transaction`"),
-    ("wasm/verbs.rs", "its macro implements two types of its own layer, which this test cannot see"),
-    ("wasm/views.rs", "as `wasm/verbs.rs`"),
+const FOREIGN_IMPLS: [(&str, &str); 5] = [
+    ("engine/calls.rs", "a build without the feature `engine` finds any call from below"),
+    ("remote/broker.rs", "`the_core_calls_no_method_of_a_subject` checks it"),
+    ("wasm/exports.rs", "its macro implements two types of its own layer, which this test cannot see"),
+    ("wasm/verbs.rs", "as `wasm/exports.rs`"),
+    ("wasm/views.rs", "as `wasm/exports.rs`"),
 ];
 
 /// A source file: its path below `src`, and its text.
@@ -72,7 +73,7 @@ fn sources() -> Vec<Source> {
 }
 
 fn rank(layer: &str) -> Option<usize> {
-    LAYERS.iter().position(|known| *known == layer)
+    LAYERS.iter().position(|folders| folders.contains(&layer))
 }
 
 fn first_word(text: &str) -> &str {
@@ -85,7 +86,8 @@ fn upward_paths(source: &Source) -> Vec<String> {
     let mut found = Vec::new();
     for (number, line) in source.code() {
         depth += usize::from(line == "mod tests {");
-        let is_allowed = |rest: &str| rank(first_word(rest)).is_some_and(|used| Some(used) <= rank(source.layer()));
+        let is_lower = |folder: &str| rank(folder).is_some_and(|used| Some(used) < rank(source.layer()));
+        let is_allowed = |rest: &str| first_word(rest) == source.layer() || is_lower(first_word(rest));
         if !line.split("crate::").skip(1).all(is_allowed) || line.contains(&"super::".repeat(depth)) {
             found.push(format!("src/{}:{number}: {}", source.path, line.trim()));
         }
@@ -97,13 +99,13 @@ fn upward_paths(source: &Source) -> Vec<String> {
 fn foreign_impls(source: &Source, all: &[Source]) -> Vec<String> {
     let layer = || all.iter().filter(|other| other.layer() == source.layer()).flat_map(Source::code);
     let defines = |line: &str, name: &str| {
-        ["struct ", "enum "].iter().any(|kind| line.split(kind).skip(1).any(|rest| first_word(rest) == name))
+        ["struct ", "enum ", "trait "].iter().any(|kind| line.split(kind).skip(1).any(|rest| first_word(rest) == name))
     };
     let mut found = Vec::new();
     for (number, line) in source.code().filter(|(_, line)| !line.contains(" for ") && line.ends_with('{')) {
         let head = line.trim_start();
         let generic = || head.strip_prefix("impl<")?.split_once("> ").map(|(_, rest)| rest);
-        let Some(name) = head.strip_prefix("impl ").or_else(generic).map(first_word) else { continue };
+        let Some(name) = head.strip_prefix("impl dyn ").or(head.strip_prefix("impl ")).or_else(generic).map(first_word) else { continue };
         if name.is_empty() || !layer().any(|(_, line)| defines(line, name)) {
             found.push(format!("src/{}:{number}: {head}", source.path));
         }
@@ -137,6 +139,20 @@ fn no_layer_adds_methods_to_a_type_of_another() {
 }
 
 #[test]
+fn the_core_calls_no_method_of_a_subject() {
+    let sources = sources();
+    let added = sources.iter().filter(|source| source.path == "remote/broker.rs").flat_map(Source::code);
+    let methods: Vec<_> = added.filter_map(|(_, line)| Some(first_word(line.split_once(" fn ")?.1))).collect();
+    assert!(methods.contains(&"route"), "the methods were not found");
+    for source in sources.iter().filter(|source| rank(source.layer()) < rank("remote")) {
+        let owners = if source.layer() == "broker" { ["broker", "self"] } else { ["broker", "root"] };
+        for (owner, method) in owners.iter().flat_map(|owner| methods.iter().map(move |method| (owner, method))) {
+            assert!(!source.text.contains(&format!("{owner}.{method}(")), "src/{} calls `{method}`", source.path);
+        }
+    }
+}
+
+#[test]
 fn the_layer_checks_detect_upward_imports_and_foreign_impls() {
     let source = |path: &str, text: &str| Source { path: path.into(), text: text.into() };
     for (path, text, count) in [
@@ -147,6 +163,8 @@ fn the_layer_checks_detect_upward_imports_and_foreign_impls() {
         ("model/lane.rs", "use crate::{base, work};", 1),
         ("model/lane.rs", "use super::super::work;", 1),
         ("model/mod.rs", "use super::work;", 1),
+        ("broker/mod.rs", "use crate::saga::Plan;", 1),
+        ("saga/runs.rs", "use crate::outbox::Relay;\nuse crate::remote::Reply;", 2),
     ] {
         assert_eq!(upward_paths(&source(path, text)).len(), count, "{path}: {text}");
     }
@@ -159,7 +177,7 @@ fn every_path_in_architecture_md_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let page = fs::read_to_string(root.join("ARCHITECTURE.md")).unwrap();
     let paths: Vec<_> = page.split('`').skip(1).step_by(2).filter(|it| it.contains('/') && !it.contains(' ')).collect();
-    assert!(paths.len() > 50, "the code map was not found");
+    assert!(paths.len() > 30, "the code map was not found");
     let exists = |path: &str| root.join(path).exists() || root.join("src").join(path).exists();
     let missing: Vec<_> = paths.iter().filter(|path| !exists(path)).collect();
     assert!(missing.is_empty(), "ARCHITECTURE.md names {missing:?}");

@@ -10,6 +10,8 @@ use crate::base::ids::text;
 use crate::model::delayed::run::read_ids;
 use crate::model::record::float;
 use crate::model::{RowFilter, Rows, Status};
+use crate::runtime::view::Query;
+use crate::views::select::Select;
 use crate::views::{Extent, Position};
 
 impl Activation {
@@ -97,7 +99,8 @@ impl Activation {
     /// A page of ready messages, and their destinations. Moves `position` to the next page.
     async fn list(&self, filter: RowFilter, position: &mut Option<Position>) -> Option<(Vec<Rows>, Vec<Rc<str>>)> {
         let filter = RowFilter { status: Some(vec![Status::Ready.number().into()]), ..filter };
-        let page = self.broker.select(&self.settings.queue, &filter, position.as_deref(), Extent::Page).await.ok()?;
+        let view = Select(Rc::clone(&self.settings.queue), (&filter).into());
+        let page = self.broker.list(view, position.as_deref(), Extent::Page).await.ok()?;
         *position = page.next;
         let destinations = self.destinations(&page.rows).await?;
         Some((page.rows, destinations))

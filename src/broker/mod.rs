@@ -5,12 +5,11 @@
 
 mod backoffs;
 mod codec;
+pub(crate) mod delayed;
 mod lifecycle;
 mod outcomes;
 mod pending;
 mod signals;
-pub(crate) mod verbs;
-mod views;
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -20,8 +19,7 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Error, Result};
-use crate::model::{Definitions, Tally, Validation};
-use crate::rules::archive::PurgeArchive;
+use crate::model::{Tally, Validation};
 use crate::rules::definitions::define::Define;
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Execute, with_groups};
@@ -30,7 +28,6 @@ use crate::runtime::staged::Staged;
 use crate::runtime::transaction::Transaction;
 use crate::runtime::view::{Extent, Query, Seen, View, Viewpoint};
 use crate::runtime::wait_for::wait_for;
-use crate::verbs::drop::{DropQueue, DropService};
 use crate::verbs::redrive::SizeLimit;
 use crate::verbs::{FailedFilter, Redrive};
 use crate::work::{Purpose, Verb};
@@ -110,38 +107,6 @@ impl Broker {
     /// Calls `listener` with the notifications of this context's commits, until the broker is closed.
     pub fn listen(&self, listener: Listener) {
         self.listeners.borrow_mut().push(self.core.listen(listener));
-    }
-
-    /// Adds definitions. One that already exists must match the stored one.
-    ///
-    /// # Errors
-    /// `InvalidArgument`, `DefinitionConflict`, `QueueNotFound`, `ContractNotFound`, `MessageTypeNotFound`.
-    pub async fn define(&self, definitions: Definitions) -> Result<()> {
-        self.call(Define(definitions)).await
-    }
-
-    /// `DROP QUEUE`. Also drops the queue's own service.
-    ///
-    /// # Errors
-    /// `QueueNotFound`; `InUse` while another service is on it or an endpoint is left; `InvalidArgument` for "error".
-    pub async fn drop_queue(&self, name: &str) -> Result<()> {
-        self.call(DropQueue(name.into())).await
-    }
-
-    /// `DROP SERVICE`: deletes its endpoints and their rows, and sends an Error to each peer.
-    ///
-    /// # Errors
-    /// `ServiceNotFound`, `GroupLocked`; `InUse` while a priority rule names it; `InvalidArgument` for a queue's own service.
-    pub async fn drop_service(&self, name: &str) -> Result<()> {
-        self.call(DropService(name.into())).await
-    }
-
-    /// Deletes the rows that were archived before a time. Returns how many.
-    ///
-    /// # Errors
-    /// Storage errors.
-    pub async fn purge_archive(&self, before: f64) -> Result<u64> {
-        self.call(PurgeArchive { before }).await
     }
 
     /// Deletes messages from the error queue, and those that handlers have left on hold. Returns how many.

@@ -6,14 +6,13 @@ use uuid::Uuid;
 
 use super::Broker;
 use crate::base::{Error, Result, sort};
-use crate::model::{MessageOutcome, MessageRef, OutcomeState, PendingFilter};
+use crate::model::{MessageRef, OutcomeState, PendingFilter};
 use crate::rules::change_log::BeginChangeLog;
 use crate::rules::outcomes::RecordOutcome;
 use crate::runtime::call::Execute;
 use crate::runtime::view::Query;
-use crate::views::outcomes::{OutcomeChanges, Outcomes, OutcomesSince};
+use crate::views::outcomes::{OutcomeChanges, OutcomesSince};
 use crate::views::pending::{ListPending, PendingQuery};
-use crate::views::{Extent, Page};
 
 impl Broker {
     /// Stores the outcome of a message that has ended without being enqueued, if the queue keeps outcomes. A second
@@ -34,20 +33,6 @@ impl Broker {
         self.call(RecordOutcome(message, state)).await
     }
 
-    /// The outcomes of a queue, oldest first. With a key or an id, the cost does not depend on other messages.
-    ///
-    /// # Errors
-    /// `QueueNotFound`; `InvalidArgument`, also if the queue keeps no outcomes.
-    pub async fn outcomes(
-        &self,
-        queue: &str,
-        filter: &PendingFilter,
-        position: Option<&[f64]>,
-        extent: Extent,
-    ) -> Result<Page<MessageOutcome>> {
-        self.list(Outcomes(queue.into(), filter.clone()), position, extent).await
-    }
-
     /// Those of `ids` whose messages are neither staged nor pending. If such an id has no outcome after this call, it will
     /// get none. The call scans the queue up to the last of the others.
     pub(crate) async fn not_pending(&self, queue: &str, ids: Vec<Rc<str>>) -> Result<Vec<Rc<str>>> {
@@ -63,11 +48,11 @@ impl Broker {
         Ok(ids)
     }
 
-    /// What has changed among the [`outcomes`](Self::outcomes) of a queue, or of one of its keys. `since` is the version
+    /// What has changed among the outcomes of a queue, or of one of its keys. `since` is the version
     /// that [`OutcomeChanges::apply`] last returned for these arguments, or empty for the whole list.
     ///
     /// # Errors
-    /// As `outcomes`.
+    /// `QueueNotFound`; `InvalidArgument`, also if the queue keeps no outcomes.
     pub async fn outcome_changes(&self, queue: &str, key: Option<&str>, since: &[f64]) -> Result<OutcomeChanges> {
         if since.is_empty() {
             // If this fails, as on a full disk, the list is read whole and the next call tries again.

@@ -15,42 +15,15 @@ use crate::verbs::pending::retry_with::RetryWith;
 use crate::verbs::pending::{Action, ChangePending, Target};
 use crate::views::pending::{ListPending, PendingQuery};
 use crate::views::pending_changes::{PendingChanges, PendingSince, locked};
-use crate::views::pending_count::CountPending;
-use crate::views::{Extent, Page, Viewpoint};
+use crate::views::{Extent, Viewpoint};
 
 impl Broker {
-    /// The messages of a queue that are not done: first those in the error queue, then those in the queue, then the
-    /// delayed ones. With a key, the cost does not depend on the other keys. With `state`, only the messages in that state.
-    ///
-    /// # Errors
-    /// `QueueNotFound`, `InvalidArgument`; `NotSupported` if a custom delayed message store can't list its messages;
-    /// `DelayedStoreFailed` if it fails, and is known to have a message of the queue.
-    pub async fn pending(
-        &self,
-        queue: &str,
-        filter: &PendingFilter,
-        state: Option<PendingState>,
-        position: Option<&[f64]>,
-        extent: Extent,
-    ) -> Result<Page<PendingMessage>> {
-        self.list(ListPending(PendingQuery::new(queue, filter, state)), position, extent).await
-    }
-
-    /// The length of the list of [`pending`](Self::pending). Without a filter, a state and a custom delayed
-    /// message store, it reads counters and no message.
-    ///
-    /// # Errors
-    /// As `pending`.
-    pub async fn count_pending(&self, queue: &str, filter: &PendingFilter, state: Option<PendingState>) -> Result<u64> {
-        self.see(CountPending(PendingQuery::new(queue, filter, state))).await
-    }
-
-    /// What has changed in the list of [`pending`](Self::pending). `since` is the
+    /// What has changed in a [`ListPending`]. `since` is the
     /// [`version`](PendingChanges::version) of the last call with the same arguments, or empty for the whole list.
     /// It reads only the keys that have changed, unless those are many or the broker has a custom delayed message store.
     ///
     /// # Errors
-    /// As `pending`.
+    /// As that view.
     pub async fn pending_changes(
         &self,
         queue: &str,
@@ -84,7 +57,7 @@ impl Broker {
     /// `TransactionClosed`, unless it comes first. `Transaction::check_received` tells it earlier.
     ///
     /// # Errors
-    /// As [`Broker::pending`].
+    /// As [`ListPending`].
     pub async fn cancel_pending(
         &self,
         queue: &str,
@@ -281,7 +254,9 @@ impl Broker {
         let mut count = 0;
         let mut position = None;
         loop {
-            let page = self.pending(queue, filter, state, position.as_deref(), Extent::Page).await?;
+            let page = self
+                .list(ListPending(PendingQuery::new(queue, filter, state)), position.as_deref(), Extent::Page)
+                .await?;
             let mut addresses = Vec::new();
             for message in page.rows.iter().filter(|message| ids.binary_search(&message.message_id).is_ok()) {
                 addresses.extend(message.address);

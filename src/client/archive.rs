@@ -12,6 +12,10 @@ use super::message::Row;
 use super::select::{RowFilter, rows};
 use super::service::Service;
 use super::time::instant;
+use crate::rules::archive::PurgeArchive;
+use crate::runtime::call::Execute;
+use crate::runtime::view::Query;
+use crate::views::archived::Archive;
 
 impl Client {
     /// The messages of all conversations that were ended [`with_archive`](super::EndConversation::with_archive), and
@@ -30,7 +34,7 @@ impl Client {
     /// Deletes the messages of all services that were archived before this time, and returns how many. Those that were
     /// archived in that very millisecond stay.
     pub async fn purge_archive(&self, before: SystemTime) -> Result<u64> {
-        self.connection.run(async move |broker| broker.purge_archive(instant(before)).await).await
+        self.connection.run(async move |broker| broker.call(PurgeArchive { before: instant(before) }).await).await
     }
 }
 
@@ -52,6 +56,6 @@ impl<T, S: 'static> Conversation<T, S> {
 
 fn list<S: 'static>(connection: &Rc<Connection>) -> List<Row<S>, RowFilter> {
     List::new(connection, async |broker, RowFilter(filter), position, extent| {
-        Ok(rows(broker.archive(&filter, position, extent).await?))
+        Ok(rows(broker.list(Archive((&filter).into()), position, extent).await?))
     })
 }

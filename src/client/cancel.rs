@@ -9,9 +9,10 @@ use super::transaction::Transaction;
 use crate::base::Result;
 use crate::broker::Broker;
 use crate::model::{PendingFilter, PendingState};
+use crate::runtime::view::Query;
 use crate::verbs::pending::Action;
 use crate::verbs::redrive::FailedFilter;
-use crate::views::Extent;
+use crate::views::pending::{ListPending, PendingQuery};
 use crate::views::previews;
 
 impl Transaction {
@@ -22,7 +23,8 @@ impl Transaction {
     /// As `Queue::cancel`; the error that the commit would meet.
     pub async fn cancel<T>(&self, queue: &Queue<T>, filter: impl Into<Filter>) -> super::Result<u64> {
         let (engine, name, filter) = (self.engine_for(queue)?, Rc::clone(&queue.name), filter.into());
-        in_task(async move { engine.cancel_pending(&name, &filter.messages, filter.state).await }).await
+        in_task(async move { previews::cancel(&engine, &name, &filter.messages, filter.state, Action::Cancel).await })
+            .await
     }
 
     /// [`Queue::cancel_running`] in this transaction, as [`cancel`](Self::cancel) describes. The handlers go on until the commit.
@@ -66,7 +68,7 @@ async fn in_error_queue(broker: &Broker, queue: &str, filter: &Filter, running: 
     if filter.state.is_none() {
         count += broker.cancel_pending(queue, &filter.messages, None, running).await?;
     }
-    let left = broker.pending(queue, &filter.messages, None, None, Extent::All).await?;
+    let left = broker.see(ListPending(PendingQuery::new(queue, &filter.messages, None))).await?;
     for row in filter.listed(&left.rows) {
         let message_id = Some(Rc::clone(&row.message_id));
         count += if row.failed.is_some() {

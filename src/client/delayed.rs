@@ -11,6 +11,7 @@ use super::id::{ConversationRef, MessageId};
 use super::list::{List, earlier};
 use super::time::{instant, millis, system_time};
 use crate::model::{self, DEFAULT, DelayedSettings, TransactionMode};
+use crate::runtime::view::Query;
 use crate::views::Page;
 
 /// The settings of delayed delivery, for [`ClientBuilder::delayed_delivery`](super::ClientBuilder::delayed_delivery).
@@ -155,7 +156,7 @@ impl Client {
     /// [`DelayedStore`](super::DelayedStore) are read in one page.
     pub fn delayed(&self) -> List<DelayedMessage, DelayedFilter> {
         List::new(&self.connection, async |broker, DelayedFilter(filter), position, extent| {
-            let Page { rows, next } = broker.delayed(&filter, position, extent).await?;
+            let Page { rows, next } = broker.list(filter, position, extent).await?;
             Ok(Page { rows: rows.into_iter().map(DelayedMessage).collect(), next })
         })
     }

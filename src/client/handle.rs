@@ -12,6 +12,9 @@ use super::service::ServiceBuilder;
 use super::time::{instant, system_time};
 use super::transaction::Transaction;
 use crate::base::ErrorCode;
+use crate::broker::delayed::reschedule;
+use crate::runtime::call::Execute;
+use crate::verbs::drop::{DropQueue, DropService};
 
 /// An open broker. All tabs and workers that open the same name share its messages, from Rust or JavaScript.
 ///
@@ -43,7 +46,7 @@ impl Client {
     /// [state](Self::set_group_state) or another service; `InvalidArgument` for the error queue.
     pub async fn drop_queue(&self, name: impl Into<String>) -> Result<()> {
         let name = name.into();
-        self.connection.run(async move |broker| broker.drop_queue(&name).await).await
+        self.connection.run(async move |broker| broker.call(DropQueue(name.into())).await).await
     }
 
     /// Removes a service. If it has a queue of its own name, as one from [`service`](Self::service) does, this is
@@ -56,14 +59,15 @@ impl Client {
     /// `ServiceNotFound`, `InUse`, `GroupLocked`.
     pub async fn drop_service(&self, name: impl Into<String>) -> Result<()> {
         let name = name.into();
-        let removed = self.connection.run(async move |broker| match broker.drop_service(&name).await {
-            // A queue's own service goes only with its queue.
-            Err(error) if error.code() == ErrorCode::InvalidArgument => {
-                // If the error names another service, that one comes first.
-                broker.drop_queue(&name).await.map_err(|error| error.with("service", &*name))
-            }
-            result => result,
-        });
+        let removed =
+            self.connection.run(async move |broker| match broker.call(DropService(name.as_str().into())).await {
+                // A queue's own service goes only with its queue.
+                Err(error) if error.code() == ErrorCode::InvalidArgument => {
+                    // If the error names another service, that one comes first.
+                    broker.call(DropQueue(name.as_str().into())).await.map_err(|error| error.with("service", &*name))
+                }
+                result => result,
+            });
         removed.await
     }
 
@@ -79,7 +83,7 @@ impl Client {
 
     /// Moves a delayed message to another time. Returns false if it is no longer waiting.
     pub async fn reschedule(&self, id: MessageId, to: SystemTime) -> Result<bool> {
-        self.connection.run(async move |broker| broker.reschedule(&id.text(), instant(to)).await).await
+        self.connection.run(async move |broker| reschedule(broker, &id.text(), instant(to)).await).await
     }
 
     /// Cancels a delayed message. Returns false if it is no longer waiting.

@@ -9,8 +9,9 @@ use super::id::{ConversationHandle, GroupId};
 use super::list::{List, earlier};
 use super::time::system_time;
 use crate::model::State;
+use crate::runtime::view::Query;
 use crate::views::Page;
-use crate::views::endpoints::{Endpoint, EndpointFilter};
+use crate::views::endpoints::{Endpoint, EndpointFilter, Info};
 
 /// How far one end of a conversation has come. The names are those of SQL Server's Service Broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -111,7 +112,7 @@ impl<T, S> Conversation<T, S> {
     /// The committed state of this end, with its group and its last error. `None` once it is gone.
     pub async fn info(&self) -> Result<Option<ConversationInfo>> {
         let handle = self.handle.text();
-        let end = self.queue.connection.run(async move |broker| broker.info(&handle).await).await?;
+        let end = self.queue.connection.run(async move |broker| broker.see(Info(handle)).await).await?;
         Ok(end.as_ref().map(ConversationInfo::new))
     }
 }
@@ -148,7 +149,7 @@ impl Client {
     /// The ends of all conversations that this broker stores. The enqueued messages of a key are a conversation too.
     pub fn conversations(&self) -> List<ConversationInfo, ConversationFilter> {
         List::new(&self.connection, async |broker, ConversationFilter(filter), position, extent| {
-            let Page { rows, next } = broker.conversations(&filter, position, extent).await?;
+            let Page { rows, next } = broker.list(filter, position, extent).await?;
             Ok(Page { rows: rows.iter().map(ConversationInfo::new).collect(), next })
         })
     }

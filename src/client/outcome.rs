@@ -17,7 +17,9 @@ use super::platform;
 use super::time::system_time;
 use crate::base::Error;
 use crate::model::{self, MessageOutcome};
+use crate::runtime::view::Query;
 use crate::views::Page;
+use crate::views::outcomes::Outcomes;
 
 /// After so many milliseconds without an outcome, a call checks that its message exists. That scans the queue.
 const GRACE: f64 = 1_000.0;
@@ -63,7 +65,8 @@ pub(super) fn list<R: DeserializeOwned + 'static>(
         if filter.state.is_some() {
             return Err(Error::invalid_argument("state", "selects pending messages, not outcomes").into());
         }
-        let Page { rows, next } = broker.outcomes(&queue, &filter.messages, position, extent).await?;
+        let Page { rows, next } =
+            broker.list(Outcomes(Rc::clone(&queue), filter.messages.clone()), position, extent).await?;
         Ok(Page { rows: rows.into_iter().map(read).collect::<Result<_>>()?, next })
     })
 }

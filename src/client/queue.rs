@@ -29,7 +29,10 @@ use super::worker::{Worker, WorkerBuilder};
 use crate::base::ErrorCode;
 use crate::model::{Definitions, QueueOptions};
 use crate::rules::definitions::define::Define;
+use crate::runtime::view::Query;
 use crate::views::Page;
+use crate::views::pending::{ListPending, PendingQuery};
+use crate::views::pending_count::CountPending;
 
 /// The options of a [`Queue`]. They are stored, and one that is not given keeps its stored value.
 #[derive(Debug)]
@@ -264,7 +267,8 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
         let (name, filter) = (Rc::clone(&self.name), filter.into());
         List::new(&self.connection, async move |broker, (), position, extent| {
             let state = filter.engine_state(broker, &name);
-            let Page { rows, next } = broker.pending(&name, &filter.messages, state, position, extent).await?;
+            let view = ListPending(PendingQuery::new(&name, &filter.messages, state));
+            let Page { rows, next } = broker.list(view, position, extent).await?;
             Ok(Page { rows: filter.listed(&rows).map(PendingMessage::read).collect(), next })
         })
     }
@@ -273,7 +277,8 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
     /// conversation's unread timers, end and error. To count by a filter, use [`pending_matching`](Self::pending_matching).
     pub async fn pending_count(&self) -> Result<u64> {
         let name = Rc::clone(&self.name);
-        self.connection.run(async move |broker| broker.count_pending(&name, &Filter::all().messages, None).await).await
+        let view = CountPending(PendingQuery::new(&name, &Filter::all().messages, None));
+        self.connection.run(async |broker| broker.see(view).await).await
     }
 
     /// A stream of the [`pending`](Self::pending) messages: the current list, and a new one after each change in any tab.

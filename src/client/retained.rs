@@ -13,6 +13,7 @@ use super::transaction::Transaction;
 use crate::base::ErrorCode;
 use crate::model::{RowFilter, Status};
 use crate::runtime::transaction;
+use crate::views::previews;
 
 impl Transaction {
     /// Its engine, for a call on `queue`.
@@ -83,7 +84,7 @@ impl<S> Retained<S> {
 
     async fn run(self) -> Result<Vec<Row<S>>> {
         let Self { engine, filter, .. } = self;
-        let rows = in_task(async move { engine.retained(&filter).await }).await?;
+        let rows = in_task(async move { previews::retained(&engine, &filter, None).await }).await?.rows;
         Ok(Row::all_typed(&rows))
     }
 }

@@ -13,7 +13,8 @@ use super::time::instant;
 use super::transaction::Transaction;
 use crate::model::record::float;
 use crate::model::{self, Rows, Status};
-use crate::views::Page;
+use crate::runtime::view::Query;
+use crate::views::{Page, select};
 
 /// The filters of a [`List`] of [`Row`]s.
 #[derive(Clone, Debug, Default)]
@@ -94,7 +95,7 @@ impl Transaction {
         let engine = self.engine_for(service.queue());
         let name = Rc::clone(&service.queue().name);
         List::new(&service.queue().connection, async move |_, RowFilter(filter), position, extent| {
-            Ok(rows(engine.clone()?.select(&name, &filter, position, extent).await?))
+            Ok(rows(engine.clone()?.list(select::Select(Rc::clone(&name), (&filter).into()), position, extent).await?))
         })
     }
 }
@@ -102,7 +103,7 @@ impl Transaction {
 fn select<T, S: 'static>(queue: &Queue<T>) -> List<Row<S>, RowFilter> {
     let name = Rc::clone(&queue.name);
     List::new(&queue.connection, async move |broker, RowFilter(filter), position, extent| {
-        Ok(rows(broker.select(&name, &filter, position, extent).await?))
+        Ok(rows(broker.list(select::Select(Rc::clone(&name), (&filter).into()), position, extent).await?))
     })
 }
 

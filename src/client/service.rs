@@ -22,6 +22,8 @@ use super::time::millis;
 use super::transaction::Transaction;
 use super::worker::{Worker, WorkerBuilder};
 use crate::model::{Catalog, DEFAULT, Definitions, QueueOptions, SentBy, ServiceOptions, Validation};
+use crate::rules::definitions::define::Define;
+use crate::runtime::call::Execute;
 
 /// The options of a [`Service`]. They are stored, and one that is not given keeps its stored value.
 ///
@@ -112,12 +114,12 @@ impl<T, S> ServiceBuilder<T, S> {
         let empty = typed.map(|typed| typed.empty).unwrap_or_default();
         let (connection, name) = (Rc::clone(&self.connection), Rc::from(&*self.name));
         // An empty `define` reads what other contexts have defined.
-        connection.run(async |broker| broker.define(Definitions::default()).await).await?;
+        connection.run(async |broker| broker.call(Define(Definitions::default())).await).await?;
         let QueueOptions { max_age, max_rows, .. } = self.options;
         // Without the service, because other builders may give it more contracts.
         let own = Definitions { contracts: self.contracts.clone(), ..Definitions::default() };
         let (queue, definitions) = self.definitions(&connection.core.catalog(), &empty);
-        connection.run(async |broker| broker.define(definitions).await).await?;
+        connection.run(async |broker| broker.call(Define(definitions)).await).await?;
         let queue = Queue::new(&connection, queue.into());
         queue.release.contracts.add(&own);
         queue.warn_of_limit("retain_for", max_age);

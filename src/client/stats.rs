@@ -8,7 +8,8 @@ use super::handle::Client;
 use super::info::ConversationState;
 use super::time::system_time;
 use crate::model::State;
-use crate::views::stats::BrokerStats;
+use crate::runtime::view::Query;
+use crate::views::stats::{self, BrokerStats};
 
 /// What a client has done since it was opened, and what its database holds now. See [`Client::stats`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +48,8 @@ pub struct Stats {
 impl Client {
     /// Figures for monitoring. They come from counters and a few short reads, at any number of messages.
     pub async fn stats(&self) -> Result<Stats> {
-        let BrokerStats { counts, gauges, .. } = self.connection.run(async |broker| broker.stats().await).await?;
+        let BrokerStats { counts, gauges, .. } =
+            self.connection.run(async |broker| broker.see(stats::Stats).await).await?;
         Ok(Stats {
             sends: counts.sends,
             receives: counts.receives,

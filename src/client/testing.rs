@@ -22,6 +22,8 @@
 //! it returns. Any executor works. With [`block_on`], workers also run while the test awaits something else. Several
 //! clients on one `MemoryStorage` behave as tabs do.
 
+#[cfg(not(target_arch = "wasm32"))]
+pub use super::platform::MemoryStorage;
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::time::{Duration, SystemTime};
@@ -32,11 +34,11 @@ use futures_util::future::LocalBoxFuture;
 
 use super::connection::{Connection, SharedTask, shared_task};
 use super::platform;
-#[cfg(not(target_arch = "wasm32"))]
-pub use super::platform::MemoryStorage;
 use super::signals::unless;
 use super::time::{instant, millis, system_time};
 use crate::base::{Clock, Instant, Timer};
+use crate::runtime::view::Query;
+use crate::views::delayed::NextDue;
 
 /// After so many stops, `advance` stops only for stored due times, handlers' timeouts and the test's sleeps. An idle worker
 /// wakes every 15 seconds, so a year would otherwise take millions of stops.
@@ -150,7 +152,7 @@ impl TestClock {
                 platform::next_task().await;
             }
             platform::next_task().await;
-            if let Ok(Some(due)) = client.run(async |broker| broker.next_due().await).await
+            if let Ok(Some(due)) = client.run(async |broker| broker.see(NextDue).await).await
                 && due > self.0.now.get()
             {
                 next = next.min(due);

@@ -12,8 +12,10 @@ use super::scope::Scope;
 use super::time::instant;
 use crate::activation::Failed;
 use crate::base::ErrorCode;
+use crate::broker::delayed::reschedule;
 use crate::model::record::float;
 use crate::runtime::transaction;
+use crate::views::previews;
 
 /// Changes that are committed together or not at all. Dropping it rolls it back. It keeps no IndexedDB transaction open,
 /// so you may await anything between its calls.
@@ -83,13 +85,13 @@ impl Transaction {
     /// [`Client::reschedule`](super::Client::reschedule) in this transaction.
     pub async fn reschedule(&self, id: MessageId, to: SystemTime) -> Result<bool> {
         let engine = Rc::clone(&self.engine);
-        self.connection.run(async move |_| engine.reschedule(&id.text(), instant(to)).await).await
+        self.connection.run(async move |_| reschedule(&*engine, &id.text(), instant(to)).await).await
     }
 
     /// [`Client::cancel_delayed`](super::Client::cancel_delayed) in this transaction.
     pub async fn cancel_delayed(&self, id: MessageId) -> Result<bool> {
         let engine = Rc::clone(&self.engine);
-        self.connection.run(async move |_| engine.cancel(&id.text()).await).await
+        self.connection.run(async move |_| previews::cancel_delayed(&engine, &id.text()).await).await
     }
 
     /// In a handler: fails one of its messages, as if a handler of that message alone had returned `error`. The others

@@ -12,8 +12,9 @@ use super::id::{ConversationHandle, ConversationRef};
 use super::list::List;
 use super::message::{DialogEvent, event};
 use super::time::system_time;
+use crate::runtime::view::Query;
 use crate::views::Page;
-use crate::views::transmission::TransmissionRow;
+use crate::views::transmission::{TransmissionQueue, TransmissionRow};
 
 /// A message that was sent and has not reached its queue. See [`Client::transmission_queue`].
 #[derive(Clone, Debug)]
@@ -90,8 +91,8 @@ impl Client {
     /// Those of one conversation come in order.
     pub fn transmission_queue(&self) -> List<UnsentMessage, TransmissionFilter> {
         List::new(&self.connection, async |broker, TransmissionFilter(sender), position, extent| {
-            let Page { rows, next } = broker.transmission_queue(sender.as_deref(), position, extent).await?;
-            Ok(Page { rows: rows.into_iter().map(UnsentMessage).collect(), next })
+            let Page { rows, next } = broker.list(TransmissionQueue(sender.clone()), position, extent).await?;
+            Ok(Page { rows: rows.into_iter().map(|unsent| UnsentMessage(unsent.row)).collect(), next })
         })
     }
 }

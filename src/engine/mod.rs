@@ -1,11 +1,10 @@
 //! The untyped layer below `Client`, for the tests of this crate. It may change in any release.
 
 mod audit;
-mod broker;
-mod verbs;
+mod calls;
 
 pub use self::audit::audit;
-pub use self::verbs::SendOptions;
+pub use self::calls::SendOptions;
 pub use crate::base::circuit_breaker::BreakerState;
 pub use crate::base::{body, clock, error, ids};
 pub use crate::broker::{Broker, LOCK_TIMEOUT};

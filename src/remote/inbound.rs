@@ -12,6 +12,7 @@ use crate::base::{Body, LARGE_BODY, Part, Value};
 use crate::model::definitions::check_name;
 use crate::model::message::{count, is_reserved_header, system};
 use crate::model::record::float;
+use crate::rules::remote::failing::{MAX_DESCRIPTION, is_error_code};
 
 /// The longest body, headers included, in bytes as they are measured here.
 pub(crate) const MAX_BYTES: f64 = 4_194_304.0;
@@ -19,8 +20,6 @@ pub(crate) const MAX_BYTES: f64 = 4_194_304.0;
 const MAX_LIFETIME: f64 = 2_147_483_647_000.0;
 /// The largest whole number that JSON keeps.
 const MAX_NUMBER: u64 = (1 << 53) - 1;
-/// The longest description of an Error, in code points.
-pub(crate) const MAX_DESCRIPTION: usize = 3_000;
 
 /// An envelope as it came from outside.
 #[derive(Clone, Debug)]
@@ -267,10 +266,6 @@ fn headers(fields: &Value) -> Read<(Option<Part>, f64)> {
         bytes += count(name.len() + value.len());
     }
     Ok(((!entries.is_empty()).then(|| headers.into()), float(bytes)))
-}
-
-pub(crate) fn is_error_code(code: f64) -> bool {
-    code.fract() == 0.0 && code.abs() >= 1.0 && code.abs() <= f64::from(i32::MAX)
 }
 
 /// Reduces an Error's body to its code and description, and validates both.

@@ -15,6 +15,7 @@ use crate::rules::finish;
 use crate::store::{Change, StoreName};
 use crate::verbs::errors;
 use crate::work::{Needs, Purpose, ReserveShare, Stores, Then, Verb, VerbResult, Work};
+use crate::model::time_units::check_instant;
 
 /// Cancels a delayed message.
 #[derive(Debug)]
@@ -88,10 +89,10 @@ impl Verb for Cancel {
 impl Verb for Reschedule {
     type Output = bool;
 
-    fn check(&self, _: Instant) -> Result<()> {
+    fn check(&self, now: Instant) -> Result<()> {
         check_id(&self.id)?;
         match Delay::At(self.to).check(0.0) {
-            Ok(()) => Ok(()),
+            Ok(()) => check_instant("to", Some(self.to), now),
             Err(_) => Err(Error::invalid_instant("to")),
         }
     }

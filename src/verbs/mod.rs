@@ -36,7 +36,7 @@ pub(crate) mod unrouted;
 
 pub(crate) use begin_dialog::{BeginDialog, Begun, ConversationInfo};
 pub(crate) use change_delayed::{Cancel, Reschedule};
-pub(crate) use end_conversation::{End, EndError, EndOptions, EndResult};
+pub(crate) use end_conversation::{End, EndError, EndOptions};
 pub(crate) use enqueue::{Enqueue, EnqueueOptions};
 pub(crate) use move_conversation::{Destination, Move};
 pub(crate) use poll::{Poll, Polled, Which};

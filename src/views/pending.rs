@@ -92,7 +92,8 @@ impl View for PendingQuery {
     }
 }
 
-/// A [`PendingQuery`] that first lists what a custom store has.
+/// The messages of a queue that are not done: first those in the error queue, then those in the queue, then the delayed
+/// ones, also in a custom store. With a key, the cost does not depend on the other keys.
 pub(crate) struct ListPending(pub(crate) PendingQuery);
 
 impl View for ListPending {

@@ -151,7 +151,9 @@ fn retainers(
     Ok((queue.name, sort::distinct(numbers.collect()).into_iter().map(Changed::conversation).collect()))
 }
 
-/// Counts the messages that a commit at this moment would remove, and keeps the call for the commit.
+/// Counts the messages that a commit at this moment would remove, and keeps the call for the commit. It also finds what the
+/// transaction has enqueued so far, but not what it has received. The commit removes what matches then, and fails with
+/// `Conflict` if that is less than this call has counted.
 pub(crate) async fn cancel(
     transaction: &Transaction,
     queue: &str,
@@ -191,7 +193,7 @@ pub(crate) async fn cancel(
     keep(preview, vec![ChangePending { target: Target::Rows(vec![row]), ..change }], is_own.then_some(id)).await
 }
 
-/// Returns whether the message is still waiting, here or in the custom store.
+/// Returns whether the message is still waiting, here or in the custom store. The commit fails with `Conflict` if it has gone.
 pub(crate) async fn cancel_delayed(transaction: &Transaction, id: &str) -> Result<bool> {
     let is_found = transaction.call(Cancel { id: id.into() }).await?;
     match transaction.core.delayed_backend.get() {

@@ -1,4 +1,4 @@
-//! `RawBroker`: opening, definitions and closing. `verbs`, `views`, `transmit`, `deliver` and `codec` add more methods.
+//! `RawBroker`: opening, closing, and what the package reads without a promise. Other files add methods.
 
 use std::rc::Rc;
 
@@ -7,17 +7,13 @@ use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 
-use super::error::{checked, promise, to_js};
+use super::error::{promise, to_js};
 use super::settings::{given, size_limit};
 use super::transaction::RawTransaction;
 use super::{input, output};
 use crate::base::Value;
 use crate::model::{OutcomeState, OwnContracts, Thrown};
 use crate::outbox::{self, Relay};
-use crate::rules::archive::PurgeArchive;
-use crate::verbs::alter::AlterQueue;
-use crate::verbs::drop::{DropQueue, DropService};
-use crate::views::delayed::NextDue;
 use crate::web::convert::{read, read_or_default, write};
 use crate::web::registry::{self, Member};
 use crate::web::settings::{Callbacks, Settings};
@@ -68,6 +64,12 @@ impl RawBroker {
         self.member.instance_id().to_string()
     }
 
+    /// The encoded sample that the database was created with; undefined without a codec.
+    #[wasm_bindgen(getter, js_name = codecSample)]
+    pub fn codec_sample(&self) -> JsValue {
+        self.member.codec_sample().0
+    }
+
     /// Whether bodies may hold Blobs.
     #[wasm_bindgen(js_name = canStoreBlobs)]
     pub fn can_store_blobs(&self) -> Promise {
@@ -91,24 +93,6 @@ impl RawBroker {
     #[wasm_bindgen(getter)]
     pub fn validators(&self) -> js_sys::Map {
         self.member.connection.validators.clone()
-    }
-
-    /// ALTER QUEUE.
-    #[wasm_bindgen(js_name = alterQueue)]
-    pub fn alter_queue(&self, name: String, options: JsValue) -> Promise {
-        checked(|| Ok(self.scope().run(AlterQueue(name.into(), read_or_default(&options, "options")?))))
-    }
-
-    /// DROP QUEUE.
-    #[wasm_bindgen(js_name = dropQueue)]
-    pub fn drop_queue(&self, name: String) -> Promise {
-        self.scope().run(DropQueue(name.into()))
-    }
-
-    /// DROP SERVICE.
-    #[wasm_bindgen(js_name = dropService)]
-    pub fn drop_service(&self, name: String) -> Promise {
-        self.scope().run(DropService(name.into()))
     }
 
     /// Gives the engine a function that resolves in a later task, and never fails. Only the first call has an effect.
@@ -153,13 +137,6 @@ impl RawBroker {
         )
     }
 
-    /// Resolves to those of the ids whose messages are neither staged nor pending.
-    #[wasm_bindgen(js_name = notPending)]
-    pub fn not_pending(&self, queue: String, ids: JsValue) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move { write(&member.not_pending(&queue, read(&ids, "ids")?).await?) })
-    }
-
     /// Whether a queue has `keepOutcomes`, by the cached definitions.
     #[wasm_bindgen(js_name = keepsOutcomes)]
     pub fn keeps_outcomes(&self, queue: &str) -> bool {
@@ -187,18 +164,6 @@ impl RawBroker {
         })
     }
 
-    /// Deletes what was archived before a time.
-    #[wasm_bindgen(js_name = purgeArchive)]
-    pub fn purge_archive(&self, before: f64) -> Promise {
-        self.scope().call(PurgeArchive { before }, None, |count| write(&count))
-    }
-
-    /// When something is due next, or null.
-    #[wasm_bindgen(js_name = nextDue)]
-    pub fn next_due(&self) -> Promise {
-        self.scope().see(NextDue, write)
-    }
-
     /// Moves messages from the error queue back to where they failed, or with `discard` deletes them. Resolves to how many.
     pub fn redrive(&self, filter: JsValue, discard: bool) -> Promise {
         let member = Rc::clone(&self.member);
@@ -219,10 +184,17 @@ impl RawBroker {
         self.member.warn(source, error);
     }
 
-    /// Processes everything that is due now. Resolves to the number of messages that this moved.
-    pub fn poll(&self) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move { write(&member.poll().await?) })
+    /// Sets the function that logs warnings.
+    #[wasm_bindgen(js_name = onWarning)]
+    pub fn on_warning(&self, log: Function) {
+        // The package's function never throws.
+        self.member.on_warning(move |text| _ = log.call1(&JsValue::UNDEFINED, &text.into()));
+    }
+
+    /// Logs a warning, unless one of this kind was logged before.
+    #[wasm_bindgen(js_name = warnOnce)]
+    pub fn warn_once(&self, kind: &str, text: &str) {
+        self.member.core.warnings.once(kind, text);
     }
 
     /// Begins a transaction.

@@ -2,11 +2,11 @@
 //! TypeScript in `pkg/src` ("the package") uses them; the Cargo feature `npm` holds them. This layer converts
 //! values. It must not contain broker rules, and no other layer may use it.
 //!
-//! - Calls become a `Verb` or a `View` and share `Broker::call`, `Transaction::call` and `Broker::see`.
+//! - Calls become a `Verb` or a `View`. `exports` is the table of the plain ones.
 //! - Methods take `&self` and return promises that own what they need, so calls may overlap and an object may be freed
 //!   at any time. No `RefCell` borrow lives across an await.
 //! - Options, definitions and results cross through serde (`web::convert`). `tests/boundary.rs` generates their
-//!   TypeScript types. The signatures of the methods are written by hand in `pkg/src/wasm/raw.ts`.
+//!   TypeScript types. The signatures of the methods outside the table are written by hand in `pkg/src/wasm/raw.ts`.
 //! - No application code runs inside a call, except a test clock's `now` and the abort listeners of an abandoned call.
 //!   Both run outside any `RefCell` borrow.
 //! - The package validates and clones bodies. They cross as `JsValue` and are never converted to Rust values.
@@ -17,14 +17,13 @@ mod activation;
 mod backoffs;
 #[expect(unreachable_pub, reason = "JavaScript calls its function")]
 mod broker;
-mod codec;
 mod delayed_store;
 mod deliver;
 mod error;
+mod exports;
 mod given;
 mod history;
 mod input;
-mod inspector;
 mod outgoing;
 mod output;
 #[expect(unreachable_pub, reason = "JavaScript calls its function")]
@@ -41,7 +40,6 @@ mod transmit;
 mod transport;
 mod verbs;
 mod views;
-mod warnings;
 
 pub use broker::RawBroker;
 pub use transaction::RawTransaction;

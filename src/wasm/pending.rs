@@ -16,6 +16,7 @@ use crate::model::PendingMessage;
 use crate::model::change_log::Changed;
 use crate::model::record::float;
 use crate::runtime::core::Core;
+use crate::verbs::pending::Action;
 use crate::views::Page;
 use crate::web::convert::{Opaque, write};
 
@@ -67,6 +68,18 @@ impl RawBroker {
         promise(async move {
             let (filter, _) = input::pending_filter(&filter)?;
             Ok(member.retry_matching(&queue, filter, input::body(value, packing, size)).await?.into())
+        })
+    }
+
+    /// Cancels the pending messages with the `ids` of `filter`, or with `retry` makes them ready. Resolves to how many.
+    #[wasm_bindgen(js_name = changeListed)]
+    pub fn change_listed(&self, queue: String, filter: JsValue, retry: bool) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            let ids = input::selection(&filter)?.ids.unwrap_or_default();
+            let (filter, state) = input::pending_filter(&filter)?;
+            let action = if retry { Action::Retry } else { Action::CancelRunning };
+            write(&member.change_listed(&queue, (&filter, state), ids, action).await?)
         })
     }
 

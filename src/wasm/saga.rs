@@ -1,17 +1,14 @@
 //! Sagas at the boundary. `changeRun` is in `verbs`, and the activation passes a [`RawTask`] to its handler.
 
-use std::rc::Rc;
-
 use js_sys::Promise;
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
 
-use super::error::{checked, promise};
-use super::transaction::RawTransaction;
+use super::error::checked;
 use super::{RawBroker, input, output};
 use crate::base::{Result, Value};
 use crate::saga::verbs::{ChangeRun, DefineSaga, RunAction, RunChange};
-use crate::saga::{Event, EventKind, RunState, SagaRun, Task, limit_step};
+use crate::saga::{Event, EventKind, RunState, SagaRun, Task};
 use crate::web::convert::{Opaque, read, write};
 
 #[wasm_bindgen]
@@ -20,16 +17,6 @@ impl RawBroker {
     #[wasm_bindgen(js_name = defineSaga)]
     pub fn define_saga(&self, name: &str, plan: JsValue) -> Promise {
         checked(|| Ok(self.scope().run(DefineSaga { name: name.into(), plan: read(&plan, "options")? })))
-    }
-}
-
-#[wasm_bindgen]
-impl RawTransaction {
-    /// Rejects when its step has run out of time, and resolves when it has ended before that.
-    #[wasm_bindgen(js_name = limitStep)]
-    pub fn limit_step(&self, timeout: Option<f64>) -> Promise {
-        let transaction = Rc::clone(&self.transaction);
-        promise(async move { limit_step(&transaction, timeout).await.map(|()| JsValue::UNDEFINED) })
     }
 }
 

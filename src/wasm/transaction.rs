@@ -50,20 +50,6 @@ impl RawTransaction {
         float(self.transaction.reader())
     }
 
-    /// Calls the function of `onLost` if a message that it has received was cancelled.
-    #[wasm_bindgen(js_name = checkReceived)]
-    pub fn check_received(&self) -> Promise {
-        let transaction = Rc::clone(&self.transaction);
-        promise(async move { transaction.check_received().await.map(|()| JsValue::UNDEFINED) })
-    }
-
-    /// Says whether the handler waits for its turn to send.
-    #[wasm_bindgen(js_name = setWaiting)]
-    pub fn set_waiting(&self, is_waiting: bool) -> Promise {
-        let transaction = Rc::clone(&self.transaction);
-        promise(async move { transaction.set_waiting(is_waiting).await.map(|()| JsValue::UNDEFINED) })
-    }
-
     /// Reports how far the work on its messages has come.
     pub fn progress(&self, amount: f64) {
         self.transaction.progress(amount);
@@ -96,22 +82,10 @@ impl RawTransaction {
         })
     }
 
-    /// Locks a group, which need not exist yet, in order to wait for its messages.
-    pub fn hold(&self, group: String) -> Promise {
-        let transaction = Rc::clone(&self.transaction);
-        promise(async move { transaction.hold(group.into()).await.map(|()| JsValue::UNDEFINED) })
-    }
-
     /// Sets the result in the outcome of a received message.
     #[wasm_bindgen(js_name = setResult)]
     pub fn set_result(&self, message_id: &str, value: JsValue, packing: u32, size: f64) -> Result<(), JsValue> {
         self.transaction.set_result(message_id, input::body(value, packing, size)).map_err(|error| to_js(&error))
-    }
-
-    /// Commits.
-    pub fn commit(&self) -> Promise {
-        let transaction = Rc::clone(&self.transaction);
-        promise(async move { transaction.commit().await.map(|()| JsValue::UNDEFINED) })
     }
 
     /// Rolls back and counts a failure. `code` is that of the broker error that caused it, if any.

@@ -13,7 +13,7 @@ use crate::base::Result;
 use crate::model::record::float;
 use crate::rules::resume::Resume;
 use crate::runtime::core::Core;
-use crate::web::convert::{read, write};
+use crate::web::convert::read;
 
 pub(super) async fn resume_transmission(core: Rc<Core>) -> Result<JsValue> {
     core.reset_backoffs().await?;
@@ -37,28 +37,9 @@ impl RawBroker {
         }
     }
 
-    /// Makes a route resend the messages that were accepted but not acknowledged.
-    #[wasm_bindgen(js_name = offerAgain)]
-    pub fn offer_again(&self, number: f64) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move {
-            if let Some(number) = number.to_u64() {
-                member.offer_again(number).await?;
-            }
-            Ok(JsValue::UNDEFINED)
-        })
-    }
-
     /// The services that remote brokers can send to.
     pub fn targets(&self) -> Vec<String> {
         self.member.targets().iter().map(|name| name.to_string()).collect()
-    }
-
-    /// Whether a route of this context has a message to send, now or after a back-off.
-    #[wasm_bindgen(js_name = isTransmittable)]
-    pub fn is_transmittable(&self) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move { Ok(member.is_transmittable().await?.into()) })
     }
 
     /// Ends the waits of messages that handlers have postponed or that could not be transmitted.
@@ -77,22 +58,9 @@ impl RawBroker {
         })
     }
 
-    /// Stores the pause that a destination of a queue has asked for.
-    #[wasm_bindgen(js_name = pauseDestination)]
-    pub fn pause_destination(&self, queue: String, destination: String, until: f64) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move { member.pause_destination(&queue, &destination, until).await.map(|()| JsValue::UNDEFINED) })
-    }
-
     /// Ends the waits of messages that could not be transmitted, and wakes this context's routes.
     #[wasm_bindgen(js_name = resumeTransmission)]
     pub fn resume_transmission(&self) -> Promise {
         promise(resume_transmission(Rc::clone(&self.member.core)))
-    }
-
-    /// Tries once to transmit every waiting message.
-    pub fn transmit(&self) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move { write(&member.transmit().await?) })
     }
 }

@@ -8,16 +8,14 @@ use js_sys::{Array, Promise};
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
-use super::error::{checked, promise};
+use super::error::checked;
 use super::outgoing::{self, Columns};
 use super::scope::Scope;
 use super::{RawBroker, RawTransaction, input, output, saga};
-use crate::broker::verbs::reschedule;
-use crate::runtime::call::begin_dialog;
-use crate::verbs::group_state::{GetGroupState, SetGroupState};
+use crate::verbs::group_state::SetGroupState;
 use crate::verbs::receive::Receive;
-use crate::verbs::{BeginTimer, Destination, End, Move, TimerOptions};
-use crate::web::convert::{read_or_default, write};
+use crate::verbs::{BeginTimer, TimerOptions};
+use crate::web::convert::read_or_default;
 
 /// Implements the verbs for `$class`, whose field `$inner` is an `Rc` that dereferences to a broker or a transaction.
 /// With `$signal`, `send`, `sendMany` and `enqueue` take a last parameter of that name.
@@ -31,14 +29,6 @@ macro_rules! shared_verbs {
 
         #[wasm_bindgen]
         impl $class {
-            /// BEGIN DIALOG.
-            #[wasm_bindgen(js_name = beginDialog)]
-            pub fn begin_dialog(&self, options: JsValue) -> Promise {
-                let scope = self.scope();
-                let options = read_or_default(&options, "options");
-                promise(async move { write(&begin_dialog(scope.get(), options?).await?) })
-            }
-
             /// SEND of one message on one or several conversations.
             #[allow(clippy::too_many_arguments)]
             pub fn send(
@@ -128,44 +118,10 @@ macro_rules! shared_verbs {
                 self.scope().run(BeginTimer::new(&self.$inner.core.host, handle, timeout, options))
             }
 
-            /// MOVE CONVERSATION. With `is_conversation`, `to` is a conversation handle; otherwise it may also name a group.
-            #[wasm_bindgen(js_name = moveConversation)]
-            pub fn move_conversation(&self, handle: String, to: String, is_conversation: bool) -> Promise {
-                let to = if is_conversation { Destination::Conversation(to.into()) } else { Destination::Named(to.into()) };
-                self.scope().run(Move { handle: handle.into(), to })
-            }
-
-            /// END CONVERSATION.
-            #[wasm_bindgen(js_name = endConversation)]
-            pub fn end_conversation(&self, handle: String, options: JsValue) -> Promise {
-                checked(|| {
-                    let options = read_or_default(&options, "options")?;
-                    Ok(self.scope().call(End { handle: handle.into(), options }, None, |ended| write(&ended)))
-                })
-            }
-
-            /// Reads the state of a group.
-            #[wasm_bindgen(js_name = getGroupState)]
-            pub fn get_group_state(&self, group: String) -> Promise {
-                self.scope().call(GetGroupState(group.into()), None, |(state, _)| write(&output::group_state(state)))
-            }
-
             /// Sets the state of a group.
             #[wasm_bindgen(js_name = setGroupState)]
             pub fn set_group_state(&self, group: String, value: JsValue, packing: u32, size: f64) -> Promise {
                 self.scope().run(SetGroupState(group.into(), input::body(value, packing, size)))
-            }
-
-            /// Cancels a delayed message. Resolves to whether it was still waiting.
-            pub fn cancel(&self, id: String) -> Promise {
-                let inner = Rc::clone(&self.$inner);
-                promise(async move { Ok(inner.cancel(&id).await?.into()) })
-            }
-
-            /// Moves a delayed message to another time. Resolves to whether it was still waiting.
-            pub fn reschedule(&self, id: String, to: f64) -> Promise {
-                let scope = self.scope();
-                promise(async move { Ok(reschedule(scope.get(), &id, to).await?.into()) })
             }
         }
     };

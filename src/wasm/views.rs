@@ -10,14 +10,13 @@ use crate::model::DelayedFilter;
 use crate::model::record::float;
 use crate::saga::runs::Runs;
 use crate::views::archived::Archive;
-use crate::views::delayed::{CountDelayed, NextDelayed};
-use crate::views::endpoints::{EndpointFilter, Info};
+use crate::views::endpoints::EndpointFilter;
 use crate::views::failed::SelectFailed;
 use crate::views::groups::Groups;
 use crate::views::outcomes::Outcomes;
 use crate::views::pending::{ListPending, PendingQuery};
 use crate::views::pending_count::CountPending;
-use crate::views::queues::{Count, Queues};
+use crate::views::queues::Count;
 use crate::views::select::Select;
 use crate::views::stats::Stats;
 use crate::views::transmission::TransmissionQueue;
@@ -83,11 +82,6 @@ macro_rules! shared_views {
                 })
             }
 
-            /// Every queue.
-            pub fn queues(&self) -> Promise {
-                self.scope().see(Queues, write)
-            }
-
             /// What this broker has done, and what the database holds.
             pub fn stats(&self) -> Promise {
                 self.scope().see(Stats, |stats| write(&RawStats::from(stats)))
@@ -103,11 +97,6 @@ macro_rules! shared_views {
             /// Conversation groups.
             pub fn groups(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
                 checked(|| Ok(self.scope().list(Groups(input::selection(&filter)?.service), token, all, write)))
-            }
-
-            /// One endpoint, or null.
-            pub fn info(&self, handle: String) -> Promise {
-                self.scope().see(Info(handle.into()), write)
             }
 
             /// The messages that wait to be transmitted.
@@ -135,18 +124,6 @@ macro_rules! shared_views {
                         output::page(page, RawDelayed::from)
                     }))
                 })
-            }
-
-            /// How many messages are delayed.
-            #[wasm_bindgen(js_name = countDelayed)]
-            pub fn count_delayed(&self) -> Promise {
-                self.scope().see(CountDelayed, count)
-            }
-
-            /// When the first delayed message is due, or null.
-            #[wasm_bindgen(js_name = nextDelayed)]
-            pub fn next_delayed(&self) -> Promise {
-                self.scope().see(NextDelayed, write)
             }
 
             /// The messages of a queue that are not done.

@@ -2,6 +2,7 @@
 
 mod buffer;
 
+pub(super) use self::buffer::discard_timer;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -9,7 +10,6 @@ use futures_util::FutureExt;
 use futures_util::future::{join_all, select};
 use serde::de::DeserializeOwned;
 
-pub(super) use self::buffer::discard_timer;
 use self::buffer::{Buffer, Entry, Receiver};
 use super::connection::{SharedTask, shared_task};
 use super::contract::Untyped;
@@ -25,8 +25,10 @@ use super::time::millis;
 use super::transaction::Transaction;
 use crate::base::{Error, Instant, doubled};
 use crate::model::{Assessment, Finally, Recoverability, Rows};
+use crate::runtime::view::Query;
 use crate::verbs::ReceiveOptions;
 use crate::verbs::receive::Span;
+use crate::views::endpoints::Info;
 
 /// How long a message stays locked for a receive that is not polled, in milliseconds. It doubles after each miss, so that
 /// a receive that is polled rarely still gets its message.
@@ -170,7 +172,7 @@ impl<T: 'static, S: 'static> Receive<T, S> {
     async fn has_ended(&self, entry: &Entry) -> bool {
         let (broker, handle) = (Rc::clone(&self.queue.connection), Rc::clone(&entry.row.stored.conversation_handle));
         let check =
-            async move { broker.info(&handle).await.is_ok_and(|end| end.is_none_or(|end| end.state.is_over())) };
+            async move { broker.see(Info(handle)).await.is_ok_and(|end| end.is_none_or(|end| end.state.is_over())) };
         entry.has_ended.get_or_init(|| shared_task(check)).clone().await == Ok(true)
     }
 }

@@ -21,6 +21,8 @@ use crate::model::message::system;
 use crate::remote;
 use crate::remote::deliver::delivery::DeliverContext;
 use crate::remote::inbound::{GivenBody, GivenEnvelope, Verdict};
+use crate::rules::definitions::define::Define;
+use crate::runtime::call::Execute;
 
 const MAX_ENVELOPES: usize = 10_000;
 /// The bytes that the devalue bodies of one call may expand to.
@@ -89,7 +91,7 @@ pub(super) async fn load_types(broker: &Broker, types: &[impl AsRef<str>]) -> Re
     let catalog = broker.core.catalog();
     if !types.iter().map(AsRef::as_ref).all(|name| system::is_system(name) || catalog.message_types.contains_key(name))
     {
-        broker.define(Definitions::default()).await?;
+        broker.call(Define(Definitions::default())).await?;
     }
     Ok(())
 }

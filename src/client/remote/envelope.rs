@@ -14,7 +14,8 @@ use crate::client::body::{decode, headers};
 use crate::client::error::{ClientError, Result};
 use crate::client::id::MessageId;
 use crate::model::message::system;
-use crate::{model, remote};
+use crate::model;
+use crate::remote;
 
 /// What travels between two brokers. As JSON, it is what the npm package sends and accepts.
 ///

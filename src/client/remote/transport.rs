@@ -18,7 +18,8 @@ use crate::client::time::millis;
 use crate::remote::inbound::Verdict;
 use crate::remote::transmitter::CALL;
 use crate::remote::transport::Refusal;
-use crate::{model, remote};
+use crate::model;
+use crate::remote;
 
 /// Why a transport could not send. `?` converts any error, and `.into()` a text.
 pub type TransportError = Box<dyn std::error::Error>;

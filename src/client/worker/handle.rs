@@ -18,6 +18,8 @@ use crate::client::signals::unless;
 use crate::model::RowFilter;
 use crate::model::message::count;
 use crate::rules::resume::Resume;
+use crate::runtime::view::Query;
+use crate::views::queues::Count;
 
 /// Handles the messages of a queue in the background. Several tabs may run one for the same queue: each message goes to
 /// one of them, and a key's order holds.
@@ -112,7 +114,7 @@ impl Worker {
         self.finished().await?;
         let queue = Rc::clone(queue);
         let ready = RowFilter { status: Some(vec![1.0]), ..RowFilter::default() };
-        let remaining = connection.run(async move |broker| broker.count(&queue, &ready).await).await?;
+        let remaining = connection.run(async move |broker| broker.see(Count(queue, (&ready).into())).await).await?;
         Ok(Drained { handled: count(activation.handled.get()), failed: count(activation.failed.get()), remaining })
     }
 

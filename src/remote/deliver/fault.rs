@@ -6,8 +6,8 @@ use super::delivery::{Delivery, later};
 use crate::base::{ErrorCode, Role};
 use crate::model::FIRST_QUEUE;
 use crate::remote::envelope::MessageEnvelope;
-use crate::remote::inbound::{MAX_DESCRIPTION, Verdict};
-use crate::rules::remote::failing::Fault;
+use crate::remote::inbound::Verdict;
+use crate::rules::remote::failing::{Fault, MAX_DESCRIPTION};
 use crate::work::{Interrupt, VerbResult, Work};
 
 /// `None` if the message is valid. `Some(Err(_))` if that can't be decided yet, so the sender must retry.

@@ -2,7 +2,6 @@
 
 use crate::base::Role;
 use crate::model::{Conversation, Outgoing, State};
-use crate::remote::inbound::{MAX_DESCRIPTION, is_error_code};
 use crate::rules::arrival;
 use crate::rules::dropped::{FAILED, Why};
 use crate::rules::send::{Unsent, append_last_word};
@@ -94,4 +93,11 @@ pub(crate) fn end(
         _ => return Ok(()),
     }
     append_last_word(work, conversation, role, Some(row), Unsent::Dropped(why))
+}
+
+/// The longest description of an Error, in code points.
+pub(crate) const MAX_DESCRIPTION: usize = 3_000;
+
+pub(crate) fn is_error_code(code: f64) -> bool {
+    code.fract() == 0.0 && code.abs() >= 1.0 && code.abs() <= f64::from(i32::MAX)
 }
