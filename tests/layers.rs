@@ -105,7 +105,10 @@ fn foreign_impls(source: &Source, all: &[Source]) -> Vec<String> {
     for (number, line) in source.code().filter(|(_, line)| !line.contains(" for ") && line.ends_with('{')) {
         let head = line.trim_start();
         let generic = || head.strip_prefix("impl<")?.split_once("> ").map(|(_, rest)| rest);
-        let Some(name) = head.strip_prefix("impl dyn ").or(head.strip_prefix("impl ")).or_else(generic).map(first_word) else { continue };
+        let Some(name) = head.strip_prefix("impl dyn ").or(head.strip_prefix("impl ")).or_else(generic).map(first_word)
+        else {
+            continue;
+        };
         if name.is_empty() || !layer().any(|(_, line)| defines(line, name)) {
             found.push(format!("src/{}:{number}: {head}", source.path));
         }

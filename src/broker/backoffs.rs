@@ -11,9 +11,6 @@ use crate::runtime::call::Execute;
 
 impl Broker {
     /// [`resume`](Self::resume) for the conversations with these handles. A handle that names none is ignored.
-    ///
-    /// # Errors
-    /// Storage errors.
     pub async fn resume_conversations(&self, handles: Vec<Rc<str>>) -> Result<()> {
         self.end_waits(Resume::Conversations(handles)).await
     }
@@ -49,9 +46,6 @@ impl Broker {
 
     /// Resets the back-off of every failed transmission, so that it is retried at once in whichever context transmits.
     /// So is one that is running in this context, if it fails.
-    ///
-    /// # Errors
-    /// Storage errors; `Closed`.
     pub async fn reset_backoffs(&self) -> Result<()> {
         self.check_open()?;
         self.core.resume_transmissions();

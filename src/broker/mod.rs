@@ -1,7 +1,6 @@
-//! The public [`Broker`]: opening and closing, verbs, views, routes, and the events that its host reports.
+//! [`Broker`]: opening and closing, verbs, views, and the events that its host reports.
 //!
-//! This layer is a thin front for `runtime` and `features`: every verb goes through `Broker::call` and every view
-//! through `Broker::see`. It must not use `web`, `wasm` or any browser API.
+//! A verb goes through [`Execute`] and a view through [`Query`]. The other calls take several of those.
 
 mod backoffs;
 mod codec;
@@ -173,9 +172,6 @@ impl Broker {
     }
 
     /// Begins a transaction: its verbs are committed together or not at all.
-    ///
-    /// # Errors
-    /// `Closed`.
     pub fn begin(&self) -> Result<Rc<Transaction>> {
         self.check_open()?;
         let (tally, staged) = (Rc::clone(&self.tally), Rc::clone(&self.staged));

@@ -6,7 +6,7 @@
 //!
 //! A storage transaction that is still reading would block every tab, so it is rolled back and begun again behind the
 //! gate. One whose commit was requested goes on. The commit of an application's transaction is not begun again but
-//! refused (`Verb::All`), because its groups were released. Notifications are missed while the gate is closed, so
+//! refused (`verbs::commit`), because its groups were released. Notifications are missed while the gate is closed, so
 //! `Broker::restore` makes every waiter, poller and listener check again.
 
 use std::cell::Cell;

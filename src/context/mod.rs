@@ -1,4 +1,4 @@
-//! What one context (a tab or worker) holds for one database: ports, locks, leases, caches and routes. It builds on
+//! What one context (a tab or worker) holds for one database: ports, locks, leases, caches and the names of routes. It builds on
 //! `base`, `store` and `model`, and must not use `work` or any later layer.
 
 pub(crate) mod cache;

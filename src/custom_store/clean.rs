@@ -4,8 +4,8 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::back_off::again_at;
 use super::calls::{ask, commit_step};
+use super::round::again_at;
 use super::state::store_poller;
 use crate::base::{Instant, Result};
 use crate::custom_store::verbs::change::Settle;

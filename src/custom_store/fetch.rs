@@ -4,9 +4,8 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::back_off::{back_off, pause};
 use super::calls::{ask, ask_to_the_end, commit_step};
-use super::round::Round;
+use super::round::{Round, back_off, pause};
 use super::state::store_poller;
 use crate::base::{Error, ErrorCode, Instant, Map, Result};
 use crate::custom_store::verbs::dispatch::{Arrive, Arrived, Incoming};

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use super::back_off::{LONGEST_BACK_OFF, again_at, back_off, pause};
 use super::calls::{ask, commit_step};
+use super::round::{LONGEST_BACK_OFF, again_at, back_off, pause};
 use super::state::store_poller;
 use crate::base::{Error, ErrorCode, Instant, Result};
 use crate::custom_store::state::Waiting;

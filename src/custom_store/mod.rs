@@ -7,7 +7,6 @@
 //! failing message backs off by itself; a failing store pauses the job through its circuit breaker.
 
 mod api;
-mod back_off;
 mod calls;
 mod clean;
 mod fetch;

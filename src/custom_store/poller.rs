@@ -6,12 +6,11 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::{Either, join3, select};
 
-use super::back_off::{again_at, back_off, pause};
 use super::calls::ask;
 use super::clean::clean;
 use super::fetch::fetch_all;
 use super::forwarder::forward;
-use super::round::Round;
+use super::round::{Round, again_at, back_off, pause};
 use super::state::store_poller;
 use crate::base::{BreakerState, Error, ErrorCode, Instant, doubled};
 use crate::custom_store::state::{Job, State};

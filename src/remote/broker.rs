@@ -57,9 +57,6 @@ impl Broker {
 
     /// Tries once to transmit every waiting message, including those in a back-off. If another context leads a route,
     /// waits for it, and takes the role away after 5 s of unanswered pings.
-    ///
-    /// # Errors
-    /// Storage errors; `Closed`.
     pub async fn transmit(&self) -> Result<Transmitted> {
         self.check_open()?;
         let before = self.transmission_queued().await?;
@@ -72,18 +69,12 @@ impl Broker {
 
     /// Whether a route of this context has a message to send, now or after a back-off. Messages that only wait for an
     /// acknowledgement, or have no route here, do not count.
-    ///
-    /// # Errors
-    /// Storage errors; `Closed`.
     pub async fn is_transmittable(&self) -> Result<bool> {
         let routes = self.core.routes.names.borrow().iter().map(|name| self.core.routes.services(name)).collect();
         self.see(Transmittable(routes)).await
     }
 
     /// Makes a route resend the messages that were accepted but not acknowledged, in case the carrier lost them.
-    ///
-    /// # Errors
-    /// Storage errors; `Closed`.
     pub async fn offer_again(&self, number: u64) -> Result<()> {
         self.check_open()?;
         let routes = Transmitters::of(&self.core).routes();
@@ -106,9 +97,6 @@ impl Broker {
     /// Accepts envelopes from remote brokers. Returns one [`Delivery`] per envelope, in order, after the commit. A
     /// malformed or forbidden envelope is refused with a reason. One that can't be stored now gets [`Delivery::Later`]
     /// and must be delivered again.
-    ///
-    /// # Errors
-    /// `Closed`.
     pub async fn deliver(&self, envelopes: Vec<GivenEnvelope>, context: DeliverContext) -> Result<Vec<Delivery>> {
         self.check_open()?;
         let (context, mut notification) = (Rc::new(context), Notification::default());

@@ -32,7 +32,6 @@ const SERVICES: usize = 16;
 const WAITING: u32 = 64;
 
 /// A route's request for messages.
-#[derive(Debug)]
 pub(crate) struct Pick {
     pub(crate) services: Services,
     /// The service examined last time. The search starts after it and wraps around.

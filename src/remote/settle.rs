@@ -23,7 +23,6 @@ const SOONEST: f64 = 10.0;
 const LATEST: f64 = 2_592_000_000.0;
 
 /// The results of one call of a transport.
-#[derive(Debug)]
 pub(crate) struct Settle {
     pub(crate) side: EndpointId,
     /// The sequence number of the first envelope.

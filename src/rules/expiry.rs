@@ -35,7 +35,6 @@ struct Scan {
 }
 
 /// Expires the row that interrupted a RECEIVE, and others near it. A replaced or cancelled row ends as such.
-#[derive(Debug)]
 pub(crate) struct Expire(pub(crate) Expired);
 
 impl Verb for Expire {

@@ -9,7 +9,6 @@ use crate::model::{Pause, Report};
 use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// Stores a pause by itself, so that it does not depend on what becomes of the message whose request got it.
-#[derive(Debug)]
 pub(crate) struct BeginPause {
     /// A queue, or one of its services.
     pub(crate) queue: Rc<str>,

@@ -93,7 +93,6 @@ pub(crate) fn count(work: &mut Work<'_>, id: EndpointId, attempt: Attempt) -> Ve
 }
 
 /// Stores how far the attempts of a transaction have come.
-#[derive(Debug)]
 pub(crate) struct Progressed {
     pub(crate) sides: Vec<EndpointId>,
     pub(crate) reader: u64,

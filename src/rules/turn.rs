@@ -10,7 +10,6 @@ use crate::work::change_set::Taken;
 use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// Begins or ends the wait of a transaction.
-#[derive(Debug)]
 pub(crate) struct SetWaiting {
     pub(crate) reader: u64,
     /// What it has received from lanes.

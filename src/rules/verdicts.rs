@@ -43,7 +43,6 @@ impl Item {
 }
 
 /// Ends a batch of which some messages have failed.
-#[derive(Debug)]
 pub(crate) struct Verdicts {
     pub(crate) results: Results,
     pub(crate) items: Vec<Item>,

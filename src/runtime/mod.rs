@@ -1,9 +1,10 @@
 //! The async machinery that runs verbs: storage transactions, group commit, the application's transactions, the poller,
-//! heartbeats and elections. It must not use `features` or any later layer; it only wakes their tasks.
+//! heartbeats and elections. It calls higher layers only through the traits in [`subjects`] and [`staged`].
 //!
 //! | Subject | Modules |
 //! |---|---|
 //! | A commit | [`commit`] queues the verbs and retries, [`batch`] runs them together, and [`driver`] runs one |
+//! | A view | [`view`] reads it, from the committed state or from a preview |
 //! | Fewer requests | `forecast` requests locks ahead, and `range_deletes` joins deletes |
 //! | Waiting | [`poller`] sleeps until something is due, and [`wait_for`] until a message may have arrived |
 //! | A failed poll | [`poller`] picks one of the [`breakers`] |

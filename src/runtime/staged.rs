@@ -69,8 +69,9 @@ impl Staged {
     }
 
     pub(crate) fn close(&self) {
-        let relay = self.relay.take();
-        relay.iter().for_each(|relay| relay.close());
+        if let Some(relay) = self.relay.take() {
+            relay.close();
+        }
     }
 }
 

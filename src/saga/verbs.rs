@@ -33,7 +33,6 @@ pub(crate) enum RunChange {
     Exists(Body),
 }
 
-#[derive(Debug)]
 pub(crate) struct ChangeRun {
     pub(crate) saga: Rc<str>,
     pub(crate) id: Rc<str>,
@@ -148,7 +147,6 @@ fn end_wait(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
 }
 
 /// Adds what an attempt has shown to its run, in the commit that consumes the attempt's row.
-#[derive(Debug)]
 pub(crate) struct RecordStep {
     /// The number of the run's lane.
     pub(crate) lane: u64,

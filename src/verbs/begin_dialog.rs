@@ -75,7 +75,6 @@ impl ConversationInfo {
 }
 
 /// BEGIN DIALOG with the new conversation's number and ids. They are made beforehand, so every run returns the same handle.
-#[derive(Debug)]
 pub(crate) struct Begun {
     pub(crate) options: BeginDialog,
     pub(crate) number: u64,

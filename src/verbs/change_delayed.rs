@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 use crate::base::ids::is_id;
 use crate::base::{Error, Instant, Result};
+use crate::model::time_units::check_instant;
 use crate::model::{Delay, Delayed, Handoff, To};
 use crate::rules::dedupe::holders;
 use crate::rules::delayed::change::{cancel_handed_off, find};
@@ -15,16 +16,13 @@ use crate::rules::finish;
 use crate::store::{Change, StoreName};
 use crate::verbs::errors;
 use crate::work::{Needs, Purpose, ReserveShare, Stores, Then, Verb, VerbResult, Work};
-use crate::model::time_units::check_instant;
 
 /// Cancels a delayed message.
-#[derive(Debug)]
 pub(crate) struct Cancel {
     pub(crate) id: Rc<str>,
 }
 
 /// Moves a delayed message to another time.
-#[derive(Debug)]
 pub(crate) struct Reschedule {
     pub(crate) id: Rc<str>,
     pub(crate) to: Instant,

@@ -64,7 +64,6 @@ pub struct EndResult {
 }
 
 /// END of the endpoint with a handle.
-#[derive(Debug)]
 pub(crate) struct End {
     pub(crate) handle: Rc<str>,
     pub(crate) options: EndOptions,

@@ -19,7 +19,6 @@ use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{Interrupt, Needs, ReserveShare, Stores, Then, Verb, VerbResult, Work};
 
 /// One batch of due work.
-#[derive(Debug)]
 pub(crate) struct Poll {
     pub(crate) which: Which,
     /// The limit on due rows, and separately on delayed messages.

@@ -92,7 +92,6 @@ impl fmt::Debug for SizeLimit {
 }
 
 /// Redrives or deletes one page of failed messages.
-#[derive(Debug)]
 pub(crate) struct Redrive {
     pub(crate) filter: FailedFilter,
     /// Only those that were enqueued with this key.

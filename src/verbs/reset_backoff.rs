@@ -10,7 +10,6 @@ use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 const PAGE: u32 = 256;
 
 /// Resets one page of the conversations that await transmission, oldest first.
-#[derive(Debug)]
 pub(crate) struct ResetBackoff {
     /// With `Some`, it instead offers again what a transport has accepted for these services.
     pub(crate) accepted: Option<Services>,

@@ -32,7 +32,6 @@ impl Default for TimerOptions {
 }
 
 /// BEGIN CONVERSATION TIMER on the endpoint with a handle. The time counts from the call, however long the call has to wait.
-#[derive(Debug)]
 pub(crate) struct BeginTimer {
     handle: Rc<str>,
     /// `None` cancels.

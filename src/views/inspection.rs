@@ -70,6 +70,7 @@ struct LastFailure {
     retry_at: Option<Instant>,
 }
 
+/// The conversation of each handle. One that is gone or unreadable has no sides. `None`: the text is no handle.
 pub(crate) struct Inspect(pub(crate) Vec<Rc<str>>);
 
 impl View for Inspect {
@@ -77,12 +78,15 @@ impl View for Inspect {
 
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
         let mut found = from.look(|work| inspect(work, &self.0)).await?;
-        fill_group_locks(from.core, &from.core.locks.held_in_origin().await, &mut found);
+        let held = from.core.locks.held_in_origin().await;
+        for side in found.iter_mut().flatten().flat_map(|conversation| &mut conversation.sides) {
+            side.is_group_locked = holder(from.core, &held, &side.endpoint.conversation_group_id).is_some();
+        }
+
         Ok(found)
     }
 }
 
-/// The conversation of each handle. One that is gone or unreadable has no sides. `None`: the text is no handle.
 fn inspect(work: &mut Work<'_>, handles: &[Rc<str>]) -> VerbResult<Vec<Option<InspectedConversation>>> {
     let mut all = Vec::new();
     for_all(handles.iter(), &mut |handle| {
@@ -97,30 +101,22 @@ fn inspect(work: &mut Work<'_>, handles: &[Rc<str>]) -> VerbResult<Vec<Option<In
     Ok(all)
 }
 
+/// The committed state of each group.
 pub(crate) struct GroupStates(pub(crate) Vec<Rc<str>>);
 
 impl View for GroupStates {
     type Output = Vec<Option<Body>>;
 
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
-        from.look(|work| group_states(work, &self.0)).await
-    }
-}
-
-/// The committed state of each group.
-fn group_states(work: &mut Work<'_>, groups: &[Rc<str>]) -> VerbResult<Vec<Option<Body>>> {
-    let mut states = Vec::new();
-    for_all(groups.iter(), &mut |group| {
-        states.push(membership::state(work, group)?);
-        Ok(())
-    })?;
-    Ok(states)
-}
-
-/// Sets `is_group_locked` from the locks.
-fn fill_group_locks(core: &Core, held: &[String], conversations: &mut [Option<InspectedConversation>]) {
-    for side in conversations.iter_mut().flatten().flat_map(|conversation| &mut conversation.sides) {
-        side.is_group_locked = holder(core, held, &side.endpoint.conversation_group_id).is_some();
+        from.look(|work| {
+            let mut states = Vec::new();
+            for_all(self.0.iter(), &mut |group| {
+                states.push(membership::state(work, group)?);
+                Ok(())
+            })?;
+            Ok(states)
+        })
+        .await
     }
 }
 

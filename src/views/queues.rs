@@ -39,35 +39,34 @@ pub struct QueueInfo {
     pub consecutive_rollbacks: u64,
 }
 
+/// Every queue, in the order of the names.
 pub(crate) struct Queues;
 
 impl View for Queues {
     type Output = Vec<QueueInfo>;
 
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
-        from.look(queues).await
+        from.look(|work| {
+            let catalog = Rc::clone(&work.catalog);
+            work.need([], catalog.queues.values().map(|queue| queue.number))?;
+            // The first queue's stamp shows whether the catalogue is stale and may lack a queue.
+            work.queue(crate::model::FIRST_QUEUE)?;
+            let info = |queue: &QueueDefinition, record: &Queue| QueueInfo {
+                name: Rc::clone(&queue.name),
+                is_receive_enabled: queue.receive_enabled,
+                is_enqueue_enabled: queue.enqueue_enabled,
+                is_retention_enabled: queue.retention,
+                is_poison_message_handling_enabled: queue.poison_message_handling,
+                is_activation_enabled: queue.activation,
+                is_saga: queue.is_saga,
+                ready: record.total(|counters| counters.ready),
+                retained: record.total(|counters| counters.kept + counters.copies),
+                consecutive_rollbacks: record.rollbacks(),
+            };
+            catalog.queues.values().map(|queue| work.queue(queue.number).map(|record| info(queue, record))).collect()
+        })
+        .await
     }
-}
-
-/// Every queue, in the order of the names.
-fn queues(work: &mut Work<'_>) -> VerbResult<Vec<QueueInfo>> {
-    let catalog = Rc::clone(&work.catalog);
-    work.need([], catalog.queues.values().map(|queue| queue.number))?;
-    // The first queue's stamp shows whether the catalogue is stale and may lack a queue.
-    work.queue(crate::model::FIRST_QUEUE)?;
-    let info = |queue: &QueueDefinition, record: &Queue| QueueInfo {
-        name: Rc::clone(&queue.name),
-        is_receive_enabled: queue.receive_enabled,
-        is_enqueue_enabled: queue.enqueue_enabled,
-        is_retention_enabled: queue.retention,
-        is_poison_message_handling_enabled: queue.poison_message_handling,
-        is_activation_enabled: queue.activation,
-        is_saga: queue.is_saga,
-        ready: record.total(|counters| counters.ready),
-        retained: record.total(|counters| counters.kept + counters.copies),
-        consecutive_rollbacks: record.rollbacks(),
-    };
-    catalog.queues.values().map(|queue| work.queue(queue.number).map(|record| info(queue, record))).collect()
 }
 
 /// How many rows a [`Select`](super::select::Select) has.

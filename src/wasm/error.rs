@@ -57,8 +57,11 @@ fn ending(means: Means) -> &'static str {
 
 /// Runs a future as a promise, which rejects with the plain object of its error.
 pub(super) fn promise(future: impl Future<Output = Result<JsValue>> + 'static) -> Promise {
-    // Boxed, so that the promise machinery is compiled once instead of once per method.
-    let future: LocalBoxFuture<'static, Result<JsValue>> = Box::pin(future);
+    boxed_promise(Box::pin(future))
+}
+
+/// Not generic, so that the promise machinery is compiled once instead of once per method.
+fn boxed_promise(future: LocalBoxFuture<'static, Result<JsValue>>) -> Promise {
     future_to_promise(future.map_err(|error| to_js(&error)))
 }
 

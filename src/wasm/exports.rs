@@ -13,6 +13,7 @@ use crate::broker::Broker;
 use crate::broker::delayed::reschedule;
 use crate::model::QueueOptions;
 use crate::model::record::float;
+use crate::remote::broker::Transmitted;
 use crate::rules::archive::PurgeArchive;
 use crate::runtime::call::{Execute, begin_dialog};
 use crate::runtime::transaction::Transaction;
@@ -28,9 +29,8 @@ use crate::views::delayed::{CountDelayed, NextDelayed, NextDue};
 use crate::views::endpoints::{Endpoint, Info};
 use crate::views::inspection::{GroupStates, Inspect, InspectedConversation};
 use crate::views::previews;
-use crate::views::queues::{Queues, QueueInfo};
+use crate::views::queues::{QueueInfo, Queues};
 use crate::web::convert::{read_or_default, write};
-use crate::remote::broker::Transmitted;
 
 /// Makes each function a method that returns a promise. `$this` is the class's field `$field`. A function's body gives a
 /// `Result`, and an argument that is undefined has its default.
@@ -42,7 +42,7 @@ macro_rules! exports {
         $($(#[$doc:meta])* fn $name:ident($($argument:ident: $type:ty),*) $(-> $output:ty)? $body:block)*
     }) => {
         #[wasm_bindgen]
-        #[expect(non_snake_case, missing_docs, reason = "the names are JavaScript's, and each verb or view has its documentation")]
+        #[allow(non_snake_case, missing_docs, reason = "the names are JavaScript's, and each verb has its own docs")]
         impl $class {
             $($(#[$doc])* pub fn $name(&self, $($argument: &JsValue),*) -> Promise {
                 let owner = Rc::clone(&self.$field);

@@ -13,8 +13,8 @@ use crate::base::ErrorCode;
 use crate::client::body::{decode, headers};
 use crate::client::error::{ClientError, Result};
 use crate::client::id::MessageId;
-use crate::model::message::system;
 use crate::model;
+use crate::model::message::system;
 use crate::remote;
 
 /// What travels between two brokers. As JSON, it is what the npm package sends and accepts.

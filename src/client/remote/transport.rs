@@ -15,11 +15,11 @@ use crate::client::body::encode;
 use crate::client::connection::Connection;
 use crate::client::signals::unless;
 use crate::client::time::millis;
+use crate::model;
+use crate::remote;
 use crate::remote::inbound::Verdict;
 use crate::remote::transmitter::CALL;
 use crate::remote::transport::Refusal;
-use crate::model;
-use crate::remote;
 
 /// Why a transport could not send. `?` converts any error, and `.into()` a text.
 pub type TransportError = Box<dyn std::error::Error>;

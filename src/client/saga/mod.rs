@@ -1,4 +1,4 @@
-//! Sagas. `model::saga` decides what a run does next, and `activation` names the function to call. This only converts types.
+//! Sagas. `saga` decides what a run does next, and names the function to call. This only converts types.
 
 mod builder;
 mod context;

@@ -16,7 +16,6 @@ use crate::verbs::change_delayed::{Reschedule, is_gone};
 use crate::work::{Needs, ReserveShare, Stores, Then, Verb, VerbResult, Work};
 
 /// Cancels a message that is in neither the built-in store nor the handoff, by writing a tombstone.
-#[derive(Debug)]
 pub(crate) struct Withdraw {
     pub(crate) id: Uuid,
     /// When the caller found it in the store. `None`: the caller will ask the store to remove it, and so learn whether
@@ -83,7 +82,6 @@ fn is_withdrawn(work: &Work<'_>, id: Uuid) -> bool {
 }
 
 /// Reschedules a message that was found in the store. It goes through the handoff again.
-#[derive(Debug)]
 pub(crate) struct Recall {
     pub(crate) message: Rc<Delayed>,
     pub(crate) found_at: Instant,
@@ -140,7 +138,6 @@ impl Verb for Recall {
 }
 
 /// Records the result of asking the store to remove a withdrawn message.
-#[derive(Debug)]
 pub(crate) struct Settle {
     pub(crate) id: Uuid,
     /// `None` if the store did not answer.

@@ -10,7 +10,6 @@ use crate::store::{Change, StoreName};
 use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// Claims the handoff row with this stamp.
-#[derive(Debug)]
 pub(crate) struct Claim(pub(crate) u64);
 
 impl Verb for Claim {

@@ -27,7 +27,6 @@ pub(crate) enum Incoming {
 }
 
 /// Dispatches one fetched message.
-#[derive(Debug)]
 pub(crate) struct Arrive {
     pub(crate) incoming: Incoming,
     /// If it is to be dead-lettered: the error, and the number of attempts.

@@ -9,7 +9,6 @@ use crate::store::{Change, StoreName};
 use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// The store has taken these handoff rows. Each is a stamp, and the forwarder's claim if it made one.
-#[derive(Debug)]
 pub(crate) struct Stored(pub(crate) Vec<(u64, Option<Claimed>)>);
 
 impl Verb for Stored {
@@ -45,7 +44,6 @@ impl Verb for Stored {
 }
 
 /// The store has failed to take a message.
-#[derive(Debug)]
 pub(crate) struct NotStored {
     pub(crate) stamp: u64,
     pub(crate) claimed: Option<Claimed>,

@@ -1,4 +1,4 @@
-//! The passes over one source: delete the last batch, read the next, commit it. `verbs/relay.rs` explains why that is
+//! The passes over one source: delete the last batch, read the next, commit it. `outbox::verb` explains why that is
 //! exactly once.
 
 use std::collections::VecDeque;

@@ -169,7 +169,11 @@ impl Relay {
     /// A callback that does not keep the relay alive.
     fn callback(&self, call: fn(&Self)) -> impl Fn() + use<> {
         let this = Weak::clone(&self.this);
-        move || this.upgrade().iter().for_each(|relay| call(relay))
+        move || {
+            if let Some(relay) = this.upgrade() {
+                call(&relay);
+            }
+        }
     }
 
     /// Lets all calls go on without the relay, if the result lives for longer than [`PATIENCE`].

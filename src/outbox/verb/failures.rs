@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
+use super::Stays;
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode};
 use crate::model::dependency::Node;
 use crate::model::{FailedAt, OutgoingMessage, Reason, Thrown};
-use crate::outbox::verb::Stays;
 use crate::rules::dependencies::link;
 use crate::rules::error_queue;
 use crate::verbs::Enqueue;

@@ -118,7 +118,6 @@ impl Staged {
     }
 }
 
-#[derive(Debug)]
 pub(crate) struct Relay {
     pub(crate) source: Rc<str>,
     pub(crate) revision: u64,
@@ -333,7 +332,9 @@ impl Relay {
                 fail(work, (&enqueue, &record.message), node, problem, Cause::Invalid).map(|()| true)?
             }
             (Some(mut node), problem) => {
-                problem.iter().for_each(|problem| node.hold_as_invalid(problem));
+                if let Some(problem) = problem {
+                    node.hold_as_invalid(problem);
+                }
                 self.count_from_staging(record, &mut enqueue, work.now);
                 placeholder::fill(work, node, &record.message.body, enqueue.lived)?
             }

@@ -28,7 +28,6 @@ use crate::store::StoreName;
 use crate::work::{Needs, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// Takes in one envelope.
-#[derive(Debug)]
 pub(crate) struct Deliver {
     pub(crate) envelope: Envelope,
     /// Of a message: it was sent before its conversation's first was acknowledged, and may have overtaken it.

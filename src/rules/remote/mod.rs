@@ -1,5 +1,5 @@
 //! State changes of conversations whose peer is in another broker: reordering, acknowledging, failing and closing. Must
-//! not call a transport or parse envelopes; `verbs::transmit` and `remote::deliver` drive these steps.
+//! not call a transport or parse envelopes; `remote` drives these steps.
 
 pub(crate) mod acknowledge;
 pub(crate) mod arriving;

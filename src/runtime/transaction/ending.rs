@@ -199,11 +199,6 @@ impl Transaction {
         }
     }
 
-    /// Wakes waiting calls, so that they check whether they were cancelled.
-    pub fn nudge(&self) {
-        self.core.wake.notify_cancelled();
-    }
-
     /// Rolls back because the broker is closing. Later calls fail with `Closed`.
     pub(crate) fn close(&self) {
         if self.is_open() {

@@ -7,8 +7,6 @@
 //! store the attempt's mark, in a read-write one with relaxed durability or, for a `successor`, in the previous commit.
 //! The commit runs all verbs again in one read-write storage transaction, which rechecks every precondition. A group is
 //! held from the first call that needs it until the transaction ends. A call that fails leaves no change and no lock.
-//!
-//! The public verb methods are in `broker/verbs.rs`. This module must not use `features` or any later layer.
 
 mod batches;
 mod cancellation;

@@ -90,7 +90,6 @@ pub(crate) enum Enqueued {
 type Share<'a> = (Lane, Vec<&'a OutgoingMessage>);
 
 /// Messages for the lanes of a queue: all or none.
-#[derive(Debug)]
 pub(crate) struct Enqueue {
     pub(crate) queue: Rc<str>,
     pub(crate) messages: Vec<OutgoingMessage>,

@@ -15,7 +15,6 @@ use crate::verbs::redrive::returning::{copy_of, move_to_head};
 use crate::verbs::redrive::{self, FailedFilter, SizeLimit};
 use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
-#[derive(Debug)]
 pub(crate) struct RetryWith {
     /// Where the message has failed: a queue, or the handle of the conversation that it was to be sent on.
     pub(crate) queue: Rc<str>,
