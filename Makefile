@@ -85,7 +85,7 @@ $(MANIFEST): always
 	@.ci/tools node
 	@node pkg/manifest.mjs
 
-# The package says itself where its wasm is (pkg/src/wasm/load.ts): a second place in the glue would make bundlers copy the file twice.
+# The package says itself where its wasm is (pkg/src/broker/wasm/load.ts): a second place in the glue would make bundlers copy the file twice.
 # The last wasm-opt needs the levels of -Oz too: without them it writes back locals that the first has removed.
 $(WASM): Makefile $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.mjs | $(MANIFEST)
 	@.ci/tools wasm-target

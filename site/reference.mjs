@@ -2,15 +2,15 @@
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { Application } from "typedoc";
+import { SOURCES } from "../pkg/sources.mjs";
 import { CONTENT, OUTPUT, ROOT } from "./content.mjs";
 
-const { exports } = JSON.parse(readFileSync(join(ROOT, "pkg/package.json"), "utf8"));
 const RUSTDOC = resolve(ROOT, process.env.CARGO_TARGET_DIR ?? "target", "wasm32-unknown-unknown/doc");
 
 /** The package's entries that have types of their own. The classic script only repeats others. */
-export const ENTRIES = Object.entries(exports)
-  .filter(([path, { types }]) => path === "." || (types && types !== exports["."].types && path !== "./classic"))
-  .map(([path, { types }]) => ({ name: path.replace(".", "pocket-broker"), module: types.slice("./dist/".length, -".d.ts".length) }));
+export const ENTRIES = Object.entries(SOURCES)
+  .filter(([path]) => path !== "./classic")
+  .map(([path, module]) => ({ name: path.replace(".", "pocket-broker"), module }));
 
 /** Writes a page for each export. A {@link} that leads nowhere is an error. */
 export async function writeTypeDoc() {

@@ -1,5 +1,5 @@
-//! Generates `pkg/src/wasm/generated.ts` from the error codes, from [`CONSTANTS`], from [`EXPORTS`] and from the types in `src` that derive
-//! `Deserialize` or `Serialize`.
+//! Generates `pkg/src/broker/wasm/generated.ts` from the error codes, from [`CONSTANTS`], from [`EXPORTS`] and from
+//! the types in `src` that derive `Deserialize` or `Serialize`.
 //!
 //! Half of those types exist only on wasm32, where a derive such as ts-rs would need a build of its own. So this reads
 //! the sources, with serde's own parser of `#[serde(…)]`. It fails on a type that it can't translate.
@@ -24,7 +24,7 @@ use syn::{
     PathArguments, ReturnType, Stmt, Token, Type,
 };
 
-const FILE: &str = "pkg/src/wasm/generated.ts";
+const FILE: &str = "pkg/src/broker/wasm/generated.ts";
 const EXPORTS: &str = "src/wasm/exports.rs";
 const COMMAND: &str = "SAVE_TYPES=1 cargo test --test boundary";
 

@@ -43,36 +43,25 @@ test("webdriver.json leaves it to each driver to find its browser", () => {
   for (const [name, { binary }] of Object.entries(readJson("webdriver.json"))) assert.equal(binary, undefined, name);
 });
 
-/** The layers of pkg/src, lowest first. A name stands for a folder and for a loose file: "http" is http/ and http.ts. */
+/** The layers of pkg/src/broker, lowest first. A name stands for a folder and for a loose file: "react" is react/ and react.ts. */
 const LAYERS = [
   ["types", "glue"],
   ["util"],
-  ["wasm"],
+  ["hooks", "wasm"],
   ["body"],
   ["client"],
   ["features"],
   ["broker", "checked", "index", "open"],
-  [
-    "classic",
-    "entries",
-    "fetch",
-    "forms",
-    "http",
-    "inspector",
-    "nats",
-    "outbox",
-    "react",
-    "service-worker",
-    "site",
-    "testing",
-    "unsent",
-  ],
+  ["entries", "outbox", "react", "testing"],
 ];
 
 const sources = readdirSync(join(ROOT, "pkg/src"), { recursive: true }).filter((path) => /\.tsx?$/.test(path));
 
+/** @type {(path: string) => string} */
+const folderOf = (path) => path.split("/")[0];
+
 function layerOf(path) {
-  const [name] = path.split(/[/.]/);
+  const [, name] = path.split(/[/.]/);
   const layer = LAYERS.findIndex((names) => names.includes(name));
   assert.ok(layer >= 0, `pkg/src/${path} is in no layer. Move it into one, or add "${name}" to LAYERS.`);
   return layer;
@@ -87,14 +76,16 @@ function importsOf(path) {
     .filter((target) => !target.startsWith("../"));
 }
 
-test("no file of pkg/src imports from a higher layer", () => {
+test("no file of pkg/src/broker imports from a higher layer", () => {
   assert.ok(sources.some((path) => importsOf(path).length > 0));
-  const upward = sources.flatMap((path) => {
-    const layer = layerOf(path);
-    return importsOf(path)
-      .filter((target) => layerOf(target) > layer)
-      .map((target) => `${path} imports ${target}`);
-  });
+  const upward = sources
+    .filter((path) => folderOf(path) === "broker")
+    .flatMap((path) => {
+      const layer = layerOf(path);
+      return importsOf(path)
+        .filter((target) => folderOf(target) === "broker" && layerOf(target) > layer)
+        .map((target) => `${path} imports ${target}`);
+    });
   assert.deepEqual(
     upward,
     [],
@@ -121,9 +112,9 @@ function importCycles() {
 
 /** The types of these modules refer to each other, as a conversation and its verbs do. Add no group. */
 const RECURSIVE_TYPES = [
-  "client/conversation, client/verbs, client/views",
-  "types/activation, types/broker",
-  "types/messages, types/pending, types/receiving, types/sending, types/verbs",
+  "broker/client/conversation, broker/client/verbs, broker/client/views",
+  "broker/types/activation, broker/types/broker",
+  "broker/types/messages, broker/types/pending, broker/types/receiving, broker/types/sending, broker/types/verbs",
 ];
 
 test("no files of pkg/src import each other, except those with recursive types", () => {

@@ -1,7 +1,7 @@
 // The frame around the views: tabs, status bar and the confirmation dialog.
 import type { ComponentChildren, FunctionComponent } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import type { Broker } from "../index.js";
+import type { Broker } from "../broker/index.js";
 import { Confirm, type Action } from "./confirm.js";
 import { InspectionContext, useRedraw, VIEW_NAMES, type Place } from "./context.js";
 import { number } from "./format.js";

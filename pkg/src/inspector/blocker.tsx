@@ -1,7 +1,7 @@
 // Leads from a blocked message to the one that it waits for, which may have any key in any queue.
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
-import type { PendingFilter } from "../index.js";
+import type { PendingFilter } from "../broker/index.js";
 import { useInspection } from "./context.js";
 import { errorText } from "./format.js";
 

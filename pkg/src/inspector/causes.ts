@@ -1,6 +1,6 @@
 // Why the broker has dropped a message, in words.
-import type { ArchiveRow } from "../body/messages.js";
-import type { DropCause } from "../index.js";
+import type { ArchiveRow } from "../broker/body/messages.js";
+import type { DropCause } from "../broker/index.js";
 
 /** None is a part of another, so a search for one finds only its messages. */
 const CAUSES: Record<DropCause, string> = {

@@ -1,7 +1,7 @@
 // What every view is given.
 import { createContext } from "preact";
 import { useContext, useLayoutEffect, useReducer, useRef } from "preact/hooks";
-import type { Broker } from "../index.js";
+import type { Broker } from "../broker/index.js";
 import type { Action } from "./confirm.js";
 import type { Monitor, Snapshot } from "./monitor.js";
 

@@ -1,7 +1,7 @@
 // Small parts that several views use.
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { QueueInfo } from "../index.js";
+import type { QueueInfo } from "../broker/index.js";
 import type { Action } from "./confirm.js";
 import { useInspection, type Choice, type Place } from "./context.js";
 import { localTime } from "./format.js";

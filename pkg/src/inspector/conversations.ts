@@ -1,7 +1,7 @@
 // Conversations as a whole. The broker's own view lists endpoints, of which a conversation has one or two here.
-import type { InspectorHook } from "../features/inspector-hook.js";
-import type { Broker } from "../index.js";
-import type { RawInspected } from "../wasm/raw.js";
+import type { InspectorHook } from "../broker/features/inspector-hook.js";
+import type { Broker } from "../broker/index.js";
+import type { RawInspected } from "../broker/wasm/raw.js";
 import { redacted } from "./credentials.js";
 import { errorText, number } from "./format.js";
 import { print } from "./print.js";

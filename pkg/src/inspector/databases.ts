@@ -1,7 +1,7 @@
 // Finds brokers among the origin's databases without creating, upgrading or reading any of them.
-import { BrokerError, openBroker, type Broker } from "../index.js";
-import { openExisting as openIfThere } from "../util/open-existing.js";
-import { within } from "../util/waiting.js";
+import { BrokerError, openBroker, type Broker } from "../broker/index.js";
+import { openExisting as openIfThere } from "../shared/open-existing.js";
+import { within } from "../shared/waiting.js";
 
 /** Object stores that every version of the schema has (src/store/schema.rs). */
 const STORES = ["meta", "definitions", "queues", "conversations", "members", "messages", "bodies", "turns", "due", "delayed", "archive", "seen"];

@@ -1,6 +1,6 @@
 // Saves rows as a JSON file, for a support ticket.
 import type { VNode } from "preact";
-import { jsonProblem } from "../body/json.js";
+import { jsonProblem } from "../shared/body/json.js";
 import { useInspection } from "./context.js";
 import { ActionButton } from "./controls.js";
 import { LEFT_OUT, redacted } from "./credentials.js";

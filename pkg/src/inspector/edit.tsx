@@ -1,6 +1,6 @@
 // Corrects the body of a failed message, and retries it.
 import type { VNode } from "preact";
-import { jsonProblem } from "../body/json.js";
+import { jsonProblem } from "../shared/body/json.js";
 import { useInspection } from "./context.js";
 import { ActionButton } from "./controls.js";
 import { isSystemType } from "./format.js";

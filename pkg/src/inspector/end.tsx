@@ -1,7 +1,7 @@
 // Ends one side of a conversation.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { ConversationEndpoint, EndOptions } from "../index.js";
+import type { ConversationEndpoint, EndOptions } from "../broker/index.js";
 import { useInspection } from "./context.js";
 import { ActionButton } from "./controls.js";
 import { type Conversation, isOver } from "./conversations.js";

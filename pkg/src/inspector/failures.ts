@@ -1,6 +1,6 @@
 // The failed messages without their bodies, and the dialogs that they failed in. The broker has no index by dialog.
-import type { InspectorHook } from "../features/inspector-hook.js";
-import type { Broker, FailedMessage } from "../index.js";
+import type { InspectorHook } from "../broker/features/inspector-hook.js";
+import type { Broker, FailedMessage } from "../broker/index.js";
 import { conversationsOf } from "./conversations.js";
 
 export interface Failure extends Omit<FailedMessage, "body"> {

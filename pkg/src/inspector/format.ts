@@ -1,5 +1,5 @@
 // Numbers, times and errors as the inspector shows them.
-import { isBrokerError } from "../index.js";
+import { isBrokerError } from "../broker/index.js";
 
 const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 const SYSTEM_PREFIX = "http://schemas.microsoft.com/SQL/ServiceBroker/";

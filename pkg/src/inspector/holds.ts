@@ -1,6 +1,6 @@
 // Finds the messages that are on hold. The broker keeps no count of them by queue, and a search reads the whole queue, so it is repeated only when needed.
-import type { InspectorHook } from "../features/inspector-hook.js";
-import type { Broker } from "../index.js";
+import type { InspectorHook } from "../broker/features/inspector-hook.js";
+import type { Broker } from "../broker/index.js";
 import { Pacer } from "./pacer.js";
 
 /** By message id: whether a cancelled dependency is the cause. `failed()` lists the others. */

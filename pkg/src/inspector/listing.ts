@@ -1,6 +1,6 @@
 // The rows behind a table. A broker's views can only be walked from the start, so a listing reads as far as the user has scrolled,
 // and walks that stretch again after a change.
-import { Surveyor } from "../body/survey.js";
+import { Surveyor } from "../shared/body/survey.js";
 import { errorText } from "./format.js";
 import { Pacer } from "./pacer.js";
 import { print } from "./print.js";

@@ -1,6 +1,6 @@
 // Keeps the figures that all views share up to date, and records their history for the plots.
-import type { Broker, BrokerEvents, BrokerStats, QueueInfo } from "../index.js";
-import { INSPECT, type InspectorHook } from "../features/inspector-hook.js";
+import type { Broker, BrokerEvents, BrokerStats, QueueInfo } from "../broker/index.js";
+import { INSPECT, type InspectorHook } from "../broker/features/inspector-hook.js";
 import { Failures } from "./failures.js";
 import { errorText } from "./format.js";
 import { Holds } from "./holds.js";

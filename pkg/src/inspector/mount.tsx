@@ -2,9 +2,9 @@
 import { render } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import plotStyles from "uplot/dist/uPlot.min.css";
-import { safely } from "../util/errors.js";
-import type { Broker } from "../index.js";
-import { INSPECT } from "../features/inspector-hook.js";
+import { safely } from "../shared/errors.js";
+import type { Broker } from "../broker/index.js";
+import { INSPECT } from "../broker/features/inspector-hook.js";
 import { App, type Settings } from "./app.js";
 import { openExisting } from "./databases.js";
 import { errorText } from "./format.js";

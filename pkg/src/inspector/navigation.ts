@@ -1,5 +1,5 @@
 // Where the user is, and what they have chosen in the other views. On request it is mirrored in the page's address.
-import { safely } from "../util/errors.js";
+import { safely } from "../shared/errors.js";
 import { CHOICES, type Choice, type Place, VIEW_NAMES } from "./context.js";
 
 const isList = ({ timeline, run }: Place): boolean => timeline === undefined && run === undefined;

@@ -1,8 +1,8 @@
 // Adds up the reports of every Broker that has the database open, in any tab or worker.
-import type { Broker } from "../index.js";
-import type { Notice } from "../wasm/raw.js";
-import { EMPTY_NOTICE } from "../client/hints.js";
-import { reportChannel, type Drop, type Report } from "../features/report.js";
+import type { Broker } from "../broker/index.js";
+import type { Notice } from "../broker/wasm/raw.js";
+import { EMPTY_NOTICE } from "../broker/client/hints.js";
+import { reportChannel, type Drop, type Report } from "../broker/hooks/report.js";
 
 /** A Broker that has missed this many questions is no longer listed: its tab was closed or frozen. */
 const MISSED = 6;

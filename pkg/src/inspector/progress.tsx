@@ -1,7 +1,7 @@
 // The state of a running message, with its progress. It listens by itself, so a report reads no storage and redraws only this cell.
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { PendingMessage, Progress } from "../index.js";
+import type { PendingMessage, Progress } from "../broker/index.js";
 import { useInspection } from "./context.js";
 import { Badge } from "./controls.js";
 import { number } from "./format.js";

@@ -1,6 +1,6 @@
 // A stored request in a list: "POST /notes · 403". Printed as objects, all requests would begin alike.
-import type { Reason } from "../types/pending.js";
-import { safely } from "../util/errors.js";
+import type { Reason } from "../broker/types/pending.js";
+import { safely } from "../shared/errors.js";
 import { clipped } from "./format.js";
 
 const PATH_LENGTH = 200;

@@ -1,6 +1,6 @@
 // Tells whether a retry can bring a message back to where it has failed. A message in the error queue outlives its dialog.
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { InspectorHook } from "../features/inspector-hook.js";
+import type { InspectorHook } from "../broker/features/inspector-hook.js";
 import { useInspection } from "./context.js";
 import { conversationsOf, isOver } from "./conversations.js";
 import { errorText } from "./format.js";

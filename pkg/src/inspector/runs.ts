@@ -1,5 +1,5 @@
 // The runs of sagas, and what each waits for.
-import type { QueueInfo, Run, RunState } from "../index.js";
+import type { QueueInfo, Run, RunState } from "../broker/index.js";
 import type { RunName } from "./context.js";
 import type { Tone } from "./controls.js";
 import { conversationsOf, type Side } from "./conversations.js";

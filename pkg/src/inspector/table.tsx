@@ -1,7 +1,7 @@
 // What every list view consists of: a toolbar, a live grid, and the details of the selected row.
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import type { BrokerEvents } from "../index.js";
+import type { BrokerEvents } from "../broker/index.js";
 import { BulkButton, type Bulk } from "./bulk.js";
 import { useFocusFallback, useInspection, useRedraw } from "./context.js";
 import { useField } from "./controls.js";

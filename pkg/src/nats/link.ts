@@ -1,6 +1,6 @@
 // The state of the connection: whether it is up, and when an answer is overdue.
 import type { NatsConnection } from "@nats-io/nats-core";
-import { sleep } from "../util/waiting.js";
+import { sleep } from "../shared/waiting.js";
 import { Watchdog } from "./watchdog.js";
 
 /** How long the server may take to answer, in milliseconds. Time on the link does not count. */

@@ -1,15 +1,15 @@
 // What arrives: claimed, delivered, acknowledged to its sender, and only then to the server.
 // When the stream is full, the last two steps change places: removing the message makes room for its acknowledgement.
-import { doubled } from "../util/waiting.js";
+import { doubled } from "../shared/waiting.js";
 import type { JsMsg } from "@nats-io/jetstream";
-import { aged } from "../util/lifetime.js";
+import { aged } from "../shared/lifetime.js";
 import { isId, token, type Names, type Queue } from "./names.js";
 import { rounds } from "./order.js";
 import type { Outbox, Publication } from "./outbox.js";
 import { quietly } from "./reader.js";
 import { isFull, isOutOfStorage, isTooLarge, wordsFor, type Server } from "./server.js";
 import { decode, encode, idOf, isEarly, isForService } from "./wire.js";
-import type { Acknowledgement, Delivery, MessageEnvelope, Transport } from "../types/transmission.js";
+import type { Acknowledgement, Delivery, MessageEnvelope, Transport } from "../broker/types/transmission.js";
 
 type Deliver = Parameters<NonNullable<Transport["listen"]>>[0];
 

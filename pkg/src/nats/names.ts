@@ -1,5 +1,5 @@
 // What things are called at the server: subjects, queues (durable consumers), ids of messages.
-import { encodeBytes } from "../util/base64.js";
+import { encodeBytes } from "../shared/base64.js";
 
 /** A queue of messages at the server, which any number of contexts may read together. */
 export interface Queue {

@@ -1,6 +1,6 @@
 // Holds what a receiver must publish while the server has no room for it, and publishes it when there is room.
 // Memory is enough for this: a sender keeps each message until it is acknowledged, and its resend causes the same publication again.
-import { doubled, sleep } from "../util/waiting.js";
+import { doubled, sleep } from "../shared/waiting.js";
 
 const FIRST_RETRY = 100;
 const SLOWEST_RETRY = 5_000;

@@ -1,6 +1,6 @@
 // One pull request to a consumer. The client's `consume` would ask for a fixed amount, however slow the link is.
 import type { Consumer, ConsumerMessages, JsMsg } from "@nats-io/jetstream";
-import { sleep } from "../util/waiting.js";
+import { sleep } from "../shared/waiting.js";
 import { type Link, TIMEOUT } from "./link.js";
 import type { Limit } from "./pull-size.js";
 

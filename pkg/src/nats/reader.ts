@@ -1,6 +1,6 @@
 // Reads one queue of the server for as long as it is listened to.
 import type { Consumer, JsMsg } from "@nats-io/jetstream";
-import { doubled, sleep } from "../util/waiting.js";
+import { doubled, sleep } from "../shared/waiting.js";
 import { isBroken, type Link } from "./link.js";
 import { pull } from "./pull.js";
 import { PullSize } from "./pull-size.js";

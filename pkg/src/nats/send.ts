@@ -1,6 +1,6 @@
 // Publishes a broker's messages, as fast as the link carries them.
-import type { MessageEnvelope, SendResult } from "../types/transmission.js";
-import { aged } from "../util/lifetime.js";
+import type { MessageEnvelope, SendResult } from "../broker/types/transmission.js";
+import { aged } from "../shared/lifetime.js";
 import type { Receipts } from "./losses.js";
 import { isId } from "./names.js";
 import { isTooLarge, type Server, wordsFor } from "./server.js";

@@ -5,7 +5,7 @@ import { setImmediate } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { buildSync } from "../../../pkg/node_modules/esbuild/lib/main.js";
 
-const entryPoints = [fileURLToPath(new URL("../../../pkg/src/forms/slow.ts", import.meta.url))];
+const entryPoints = [fileURLToPath(new URL("../../../pkg/src/offline/forms/slow.ts", import.meta.url))];
 const [{ text }] = buildSync({ entryPoints, bundle: true, format: "esm", write: false }).outputFiles;
 const { awaitAnswer } = await import(`data:text/javascript,${encodeURIComponent(text)}`);
 

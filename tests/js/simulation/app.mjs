@@ -4,7 +4,7 @@ import { Tab, WASM } from "./browser/tab.mjs";
 import { readParents } from "./checks/after.mjs";
 import { quirkyOptions, withoutToken } from "./quirks.mjs";
 
-/** @import { Transaction } from "../../../pkg/src/types/broker.js" */
+/** @import { Transaction } from "../../../pkg/src/broker/types/broker.js" */
 /** @import { Change } from "./ledger.mjs" */
 /** @import { World } from "./world.mjs" */
 

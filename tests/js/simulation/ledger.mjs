@@ -1,6 +1,6 @@
 // What happened to each request, as seen from outside the package, and what follows from that. Times are those of `Clock.now`.
 
-/** @import { Outcome } from "../../../pkg/src/index.js" */
+/** @import { Outcome } from "../../../pkg/src/broker/index.js" */
 /** @import { Tab } from "./browser/tab.mjs" */
 /** @import { Answer } from "./server.mjs" */
 /** @import { World } from "./world.mjs" */

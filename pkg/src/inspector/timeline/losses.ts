@@ -1,5 +1,5 @@
 // Tells whether a timeline lacks messages that were once sent, and why.
-import type { QueueInfo } from "../../index.js";
+import type { QueueInfo } from "../../broker/index.js";
 import { quoted } from "../format.js";
 import type { Archived, Outline } from "./outline.js";
 

@@ -1,8 +1,8 @@
 // Finds the endpoints of a timeline, open or archived. Their messages are read later, page by page.
-import type { ArchiveRow } from "../../body/messages.js";
-import type { InspectorHook } from "../../features/inspector-hook.js";
-import { type Broker, type GroupId, type Handle, SystemMessage } from "../../index.js";
-import type { RawInspected } from "../../wasm/raw.js";
+import type { ArchiveRow } from "../../broker/body/messages.js";
+import type { InspectorHook } from "../../broker/features/inspector-hook.js";
+import { type Broker, type GroupId, type Handle, SystemMessage } from "../../broker/index.js";
+import type { RawInspected } from "../../broker/wasm/raw.js";
 import type { Subject } from "../context.js";
 import { type Conversation, conversationsOf, isOpen, listConversations } from "../conversations.js";
 import type { FailureIndex } from "../failures.js";

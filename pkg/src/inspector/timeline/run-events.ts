@@ -1,5 +1,5 @@
 // The rows of a run's timeline: its history, the call in hand, and the steps and undos that have no entry in the history.
-import type { Run, RunEvent } from "../../index.js";
+import type { Run, RunEvent } from "../../broker/index.js";
 import type { InspectedRun } from "../runs.js";
 
 export type Status =

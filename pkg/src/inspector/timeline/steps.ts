@@ -1,6 +1,12 @@
 // The rows of a timeline, made from the rows of the broker's views.
-import type { ArchiveRow } from "../../body/messages.js";
-import { type DelayedMessage, type Message, MessageStatus, SystemMessage, type TransmissionRow } from "../../index.js";
+import type { ArchiveRow } from "../../broker/body/messages.js";
+import {
+  type DelayedMessage,
+  type Message,
+  MessageStatus,
+  SystemMessage,
+  type TransmissionRow,
+} from "../../broker/index.js";
 import { type Dropped, whyDropped } from "../causes.js";
 import type { Side } from "../conversations.js";
 import { type Failure, isOutgoing } from "../failures.js";

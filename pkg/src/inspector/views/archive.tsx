@@ -1,6 +1,6 @@
 import { useMemo } from "preact/hooks";
-import type { ArchiveRow } from "../../body/messages.js";
-import type { Broker } from "../../index.js";
+import type { ArchiveRow } from "../../broker/body/messages.js";
+import type { Broker } from "../../broker/index.js";
 import { whyDropped, type Dropped } from "../causes.js";
 import { useInspection } from "../context.js";
 import { ActionButton, GoButton, TimeField, timeOf, useOrder } from "../controls.js";

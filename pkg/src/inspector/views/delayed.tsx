@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import type { DelayedMessage } from "../../index.js";
+import type { DelayedMessage } from "../../broker/index.js";
 import { useInspection } from "../context.js";
 import { ActionButton, TimeField, timeOf } from "../controls.js";
 import { countdown, localTime } from "../format.js";

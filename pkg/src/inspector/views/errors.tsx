@@ -1,5 +1,5 @@
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
-import type { FailedMessage } from "../../index.js";
+import type { FailedMessage } from "../../broker/index.js";
 import { BulkButton, outcomeOf, type Bulk } from "../bulk.js";
 import { useInspection } from "../context.js";
 import { ActionButton, Badge, GoButton, named, RunLink, useSelect } from "../controls.js";

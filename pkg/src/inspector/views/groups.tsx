@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import type { ConversationGroup } from "../../index.js";
+import type { ConversationGroup } from "../../broker/index.js";
 import { useInspection } from "../context.js";
 import { Badge, GoButton, useSelect } from "../controls.js";
 import { listConversations, SEARCHED, statePreviews } from "../conversations.js";

@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
-import type { Broker, Message } from "../../index.js";
+import type { Broker, Message } from "../../broker/index.js";
 import { useInspection } from "../context.js";
 import { Badge, GoButton, useOrder, useQueueChoice, useSelect } from "../controls.js";
 import { age, countdown, shortId, typeName } from "../format.js";

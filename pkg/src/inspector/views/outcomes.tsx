@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import { isBrokerError, type Broker, type Outcome, type PendingFilter } from "../../index.js";
+import { isBrokerError, type Broker, type Outcome, type PendingFilter } from "../../broker/index.js";
 import { useInspection } from "../context.js";
 import { Badge, named, type Tone, useField, useSelect } from "../controls.js";
 import { localTime, shortId } from "../format.js";

@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import { type Broker, type PendingFilter, type PendingMessage, SystemMessage } from "../../index.js";
+import { type Broker, type PendingFilter, type PendingMessage, SystemMessage } from "../../broker/index.js";
 import { BlockerButton } from "../blocker.js";
 import { type Bulk, outcomeOf } from "../bulk.js";
 import { useInspection } from "../context.js";

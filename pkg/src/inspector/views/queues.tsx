@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import type { QueueOptions } from "../../index.js";
+import type { QueueOptions } from "../../broker/index.js";
 import { useInspection } from "../context.js";
 import { ActionButton, Badge, GoButton } from "../controls.js";
 import { age, number } from "../format.js";

@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import type { Run } from "../../index.js";
+import type { Run } from "../../broker/index.js";
 import { type RunName, useInspection } from "../context.js";
 import { ActionButton, Badge } from "../controls.js";
 import { CopyButton } from "../details.js";

@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import { isBrokerError, type Run, type RunState } from "../../index.js";
+import { isBrokerError, type Run, type RunState } from "../../broker/index.js";
 import { type Place, type RunName, useInspection } from "../context.js";
 import { Badge, GoButton, named, useField, useSelect } from "../controls.js";
 import { age, clipped } from "../format.js";

@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import type { TransmissionRow } from "../../index.js";
+import type { TransmissionRow } from "../../broker/index.js";
 import { useInspection } from "../context.js";
 import { ActionButton, GoButton } from "../controls.js";
 import { age, countdown, number, typeName } from "../format.js";

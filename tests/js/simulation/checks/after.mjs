@@ -1,7 +1,7 @@
 // No request is sent before what it waits for is done.
 import { awaits, describe, isSuccess, mayHaveCancelled } from "../ledger.mjs";
 
-/** @import { Transaction } from "../../../../pkg/src/types/broker.js" */
+/** @import { Transaction } from "../../../../pkg/src/broker/types/broker.js" */
 /** @import { Change } from "../ledger.mjs" */
 /** @import { World } from "../world.mjs" */
 

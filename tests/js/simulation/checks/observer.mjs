@@ -15,7 +15,7 @@ import {
   stoppedAt,
 } from "../ledger.mjs";
 
-/** @import { PendingMessage } from "../../../../pkg/src/types/pending.js" */
+/** @import { PendingMessage } from "../../../../pkg/src/broker/types/pending.js" */
 /** @import { App } from "../app.mjs" */
 /** @import { Change } from "../ledger.mjs" */
 /** @import { World } from "../world.mjs" */

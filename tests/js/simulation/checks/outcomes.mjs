@@ -11,7 +11,7 @@ import {
 } from "../ledger.mjs";
 import { contentOf } from "../server.mjs";
 
-/** @import { Outcome } from "../../../../pkg/src/index.js" */
+/** @import { Outcome } from "../../../../pkg/src/broker/index.js" */
 /** @import { App } from "../app.mjs" */
 /** @import { Change } from "../ledger.mjs" */
 /** @import { World } from "../world.mjs" */

@@ -1,0 +1,396 @@
+import { unlessAborted } from "../shared/abort.js";
+import { activate, type Drained, OWNER, type Owner } from "./features/activation.js";
+import { bindMembers } from "./util/bind.js";
+import { abortSignal, flag, instant, options, text } from "../shared/check.js";
+import type { Watched } from "./hooks/clock-hook.js";
+import { refuseClone } from "./client/conversation.js";
+import { closedError, openRaw, rethrowOf, type Core } from "./client/core.js";
+import { DelayedCalls } from "./client/delayed.js";
+import { deliver } from "./features/deliver.js";
+import { normalise, queueOptions, remember, serviceChange } from "./client/definitions.js";
+import { logWarning, warnOfLimits } from "./client/warnings.js";
+import { asyncDispose } from "./util/dispose.js";
+import { fromRaw, reading, safely } from "../shared/errors.js";
+import { onResume } from "./util/resume.js";
+import { announce, fire, fireCritical, watchHook } from "./client/events.js";
+import { noting } from "./client/failure-events.js";
+import { swapInstanceId } from "../shared/eviction.js";
+import { cancelFilter, discardFilter, redriveFilter, retryFilter } from "./client/filters.js";
+import { fetchHook } from "./features/fetch-hook.js";
+import { FETCH, type FetchHook } from "./util/fetch-hooks.js";
+import { thrown } from "./features/handlers.js";
+import { EMPTY_NOTICE, Hints } from "./client/hints.js";
+import { Line } from "./client/line.js";
+import { deleteStagedBodies } from "./client/placeholders.js";
+import { Leaving } from "./features/leaving.js";
+import { noteRead } from "./util/direct-reads.js";
+import { brokerStats } from "./body/messages.js";
+import { OutcomeWaits } from "./features/outcome.js";
+import { relayOnce, relaySource, RunningRelay } from "./features/relay.js";
+import { prepareBodies } from "./features/staged-bodies.js";
+import { INSPECT, inspectorHook, type InspectorHook } from "./features/inspector-hook.js";
+import { Reporter } from "./hooks/report.js";
+import { Routes, type GivenRoute } from "./features/routes.js";
+import type { CloseReason, Notice, OwnValidation, PreparedBodies, RawBroker } from "./wasm/raw.js";
+import { release } from "./wasm/release.js";
+import { request } from "./features/request.js";
+import { retryWith } from "./client/retry-with.js";
+import { watched } from "./features/watched.js";
+import { cancelTime, type Staged } from "./util/staged.js";
+import { SYNC, type SyncHook } from "./util/sync-hook.js";
+import { WATCH, type WatchHook } from "./util/watch-hook.js";
+import { transact, type UnitOfWork } from "./client/transaction.js";
+import { onTrap, terminated } from "./wasm/trap.js";
+import { allMade, nextTurn } from "./util/turns.js";
+import { outsideAngular } from "../shared/zones.js";
+import type { Activation, ActivationOptions, Handler } from "./types/activation.js";
+import type { Broker, Transaction, Views } from "./types/broker.js";
+import type { Definitions, QueueOptions, ServiceChange } from "./types/definitions.js";
+import type { DelayedMessages } from "./types/delayed.js";
+import type { Delivery, Route } from "./types/transmission.js";
+import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedFilter, Message, QueueInfo, RowFilter, PendingRows, Rows } from "./types/messages.js";
+import type { Relay, RelaySource } from "./types/outbox.js";
+import type { Outcome, OutcomeFilter } from "./types/outcomes.js";
+import type { PendingFilter } from "./types/pending.js";
+import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, Instant, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "./types/verbs.js";
+import { Users } from "./client/users.js";
+import { bodyKey } from "./client/validation.js";
+import { VerbCalls, VERBS } from "./client/verbs.js";
+import { ViewCalls } from "./client/views.js";
+
+// The import must work where there is neither (on a server); opening a broker needs both.
+const Target = (globalThis.EventTarget ?? Object) as typeof EventTarget;
+
+/** A broker of its own over the context's one connection. */
+export class PocketBroker extends Target implements Broker {
+  readonly name: string;
+  readonly instanceId: string;
+  readonly #core: Core;
+  readonly #errorQueues: readonly string[];
+  readonly #line = new Line();
+  readonly #verbs: VerbCalls;
+  readonly #views: ViewCalls;
+  readonly #open = new Set<UnitOfWork>();
+  readonly #owner: Owner;
+  readonly #outcomes: OutcomeWaits;
+  readonly #routes: Routes;
+  readonly #reporter: Reporter;
+  readonly #stopResuming: () => void;
+  readonly #leaving: Leaving | undefined;
+  /** In a microtask, because closing runs the application's listeners. */
+  readonly #terminate = (error: unknown): void => queueMicrotask(() => {
+    this.closed("closed");
+    fireCritical(this, "store", error);
+  });
+  #lastInstanceId: (() => string | null) | undefined;
+  #closing: Promise<void> | undefined;
+  #announced = false;
+
+  constructor(name: string, raw: RawBroker, settings: Pick<Core, "limits" | "codec" | "sleep">, errorQueues: readonly string[], isStored: boolean) {
+    super();
+    this.name = name;
+    this.#errorQueues = errorQueues;
+    this.instanceId = raw.instanceId;
+    raw.setNextTask(nextTurn);
+    raw.onWarning(logWarning);
+    const core: Core = {
+      name, raw, ...settings, line: this.#line, incoming: new Line(),
+      hints: new Hints(this, {
+        changed: (queue, subjects) => { if (core.closed === undefined) announce(this, { ...EMPTY_NOTICE, queues: [queue], subjects: subjects ?? null, failures: subjects === undefined }); },
+        progress: (report) => { if (core.closed === undefined) queueMicrotask(() => fire(this, "progress", report)); },
+        staged: () => queueMicrotask(() => this.#leaving?.relayInTurn()),
+      }),
+      users: new Users(name, isStored, () => openRaw(core) && this.#views), unstored: new Map(), asking: new Set(),
+      validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
+    };
+    this.#core = core;
+    this.#owner = { core, open: this.#open, activations: new Set() };
+    this.#views = new ViewCalls(core, () => this.#verbs);
+    this.#leaving = isStored ? new Leaving(core) : undefined;
+    this.#verbs = new VerbCalls({ core, line: () => this.#line, target: () => openRaw(core), views: this.#views, speaker: () => this.#verbs, storer: this.#leaving });
+    this.#outcomes = new OutcomeWaits(core, this.#views);
+    this.#routes = new Routes(core, (envelopes, context, via) => deliver(core, envelopes, context, via));
+    this.#reporter = new Reporter(this.instanceId, async () => ({
+      stats: brokerStats(await raw.stats().catch(rethrowOf(core)), core.activations),
+      readers: [...this.#owner.activations].map(({ queue, readers }) => [queue, readers]),
+      routes: this.#routes.services,
+    }));
+    // If this fails, each wait ends at its own time.
+    this.#stopResuming = onResume(() => safely(() => this.#endWaits([]).catch(() => {})));
+    onTrap.add(this.#terminate);
+    core.hints.opened();
+    bindMembers(this);
+    refuseClone(this);
+  }
+
+  /** Enables `storage-lost`. `given` is the application's own record of the last instance id. */
+  detectLoss(given: string | undefined): void {
+    this.#lastInstanceId = () => {
+      const noted = swapInstanceId(this.name, this.instanceId);
+      return given ?? noted;
+    };
+  }
+
+  /** Relays what pages have stored while they were being left, and lets this one do the same. Then starts the relay. Never rejects. */
+  static async takeOver(broker: PocketBroker, defining: Promise<void>): Promise<void> {
+    await Promise.all([broker.#leaving?.open(defining), defining.catch(() => {})]);
+    if (broker.#core.closed === undefined) broker.#core.raw.wakeRelay();
+  }
+
+  static prepare(broker: PocketBroker, records: readonly Staged[]): Promise<PreparedBodies> { return prepareBodies(broker.#core, records); }
+
+  // A loss predates `openBroker`, so the check waits for the first listener. However late that is added, it cannot miss the event.
+  override addEventListener(type: string, listener: any, options?: AddEventListenerOptions | boolean): void {
+    super.addEventListener(type, noting(type, listener), options);
+    if (type !== "storage-lost" || this.#core.closed !== undefined) return;
+    const { instanceId } = this;
+    const lostInstanceId = this.#lastInstanceId?.() ?? instanceId;
+    this.#lastInstanceId = undefined;
+    if (lostInstanceId !== instanceId) queueMicrotask(() => fire(this, "storage-lost", { lostInstanceId, instanceId }));
+  }
+
+  override removeEventListener(type: string, listener: any, options?: EventListenerOptions | boolean): void {
+    super.removeEventListener(type, noting(type, listener), options);
+  }
+
+  async define(definitions: Definitions): Promise<Broker> {
+    const normalised = reading(() => normalise(definitions));
+    await openRaw(this.#core).define(normalised.raw).catch(rethrowOf(this.#core));
+    for (const [queue, changes] of normalised.raw.queues ?? []) if (this.#errorQueues.includes(queue)) warnOfLimits(this.#core.raw, queue, changes);
+    this.#routes.servicesChanged();
+    remember(this.#core, normalised);
+    return this;
+  }
+
+  async alterQueue(name: string, options: QueueOptions): Promise<void> {
+    let body: OwnValidation | undefined;
+    const [queue, changes] = reading(() => [text(name, "name"), queueOptions(options, "options", (own) => { body = own; })] as const);
+    await this.#inTurn((raw) => raw.alterQueue(queue, changes));
+    if (this.#errorQueues.includes(queue)) warnOfLimits(this.#core.raw, queue, changes);
+    if (body !== undefined) this.#core.validators.set(bodyKey(queue), body);
+  }
+
+  async dropQueue(name: string): Promise<void> {
+    const queue = reading(() => text(name, "name"));
+    await this.#inTurn((raw) => raw.dropQueue(queue));
+  }
+
+  async alterService(name: string, change: ServiceChange): Promise<void> {
+    const [service, changes] = reading(() => [text(name, "name"), serviceChange(change, "change")] as const);
+    await this.#inTurn((raw) => raw.alterService(service, changes));
+    this.#routes.servicesChanged();
+  }
+
+  async dropService(name: string): Promise<void> {
+    const service = reading(() => text(name, "name"));
+    await this.#inTurn((raw) => raw.dropService(service));
+    this.#routes.servicesChanged();
+  }
+
+  transaction<T>(work: (tx: Transaction) => Promise<T> | T, options?: { signal?: AbortSignal }): Promise<T> {
+    return transact(this.#core, this.#open, work, options);
+  }
+
+  activate<B = any>(queue: string, handler: Handler<B>, options?: ActivationOptions): Activation {
+    return activate(this.#owner, queue, handler, options, false);
+  }
+
+  async drain<B = any>(queue: string, handler: Handler<B>, options?: ActivationOptions): Promise<Drained> {
+    return activate(this.#owner, queue, handler, options, true).drained();
+  }
+
+  request(dialog: BeginDialog & { timeout?: number; signal?: AbortSignal }, messageType: string, body?: unknown, options?: SendOptions): Promise<Message> {
+    return request(this.#core, this.#open, dialog, messageType, body, options);
+  }
+
+  relay(source?: RelaySource): Relay {
+    const names = reading(() => relaySource(source, this.name));
+    return outsideAngular(() => new RunningRelay(this.#core, this, names));
+  }
+
+  outcome<R>(queue: string, messageId: MessageId, options?: { timeout?: number; signal?: AbortSignal }): Promise<Outcome<R>> {
+    return this.#outcomes.wait<R>(queue, messageId, options);
+  }
+
+  async cancel(queue: string, filter: PendingFilter, given?: { running?: boolean }): Promise<number> {
+    const [name, which, { running }] = reading(() => [text(queue, "queue"), cancelFilter(filter), options(given, "options", { running: flag })] as const);
+    const at = cancelTime();
+    const count = await this.#inTurn((raw) => raw.cancelPending(name, which, running === true, at));
+    if (count > 0) await deleteStagedBodies(this.#core, name);
+    return count;
+  }
+
+  async retryNow(queue: string, filter?: PendingFilter): Promise<number> {
+    const [name, which] = reading(() => [text(queue, "queue"), retryFilter(filter)] as const);
+    if (which.messageId) this.#core.users.release(which.messageId);
+    return this.#inTurn((raw) => raw.retryNow(name, which));
+  }
+
+  async retryWith(queue: string, messageId: MessageId, body: unknown): Promise<boolean> {
+    return retryWith(this.#core, queue, messageId, body);
+  }
+
+  async returnToSource(filter?: FailedFilter): Promise<number> {
+    const which = reading(() => redriveFilter(filter));
+    return this.#inTurn((raw) => raw.redrive(which, false));
+  }
+
+  async discardFailed(filter: FailedFilter): Promise<number> {
+    const which = reading(() => discardFilter(filter));
+    return this.#inTurn((raw) => raw.redrive(which, true));
+  }
+
+  async purgeArchive(before: Instant): Promise<number> {
+    const time = reading(() => instant(before, "before"));
+    return this.#inTurn((raw) => raw.purgeArchive(time));
+  }
+
+  route(route: Route): Promise<GivenRoute> { return this.#routes.add(route); }
+
+  deliver(envelopes: unknown, context?: { from?: string }): Promise<Delivery[]> { return deliver(this.#core, envelopes, context); }
+
+  async transmit(given?: { signal?: AbortSignal }): Promise<{ sent: number; remaining: number }> {
+    const { signal } = reading(() => options(given, "options", { signal: abortSignal }));
+    signal?.throwIfAborted();
+    this.#routes.resume();
+    return unlessAborted(this.#inTurn((raw) => raw.transmit()), signal);
+  }
+
+  async poll(): Promise<number> { return this.#inTurn((raw) => raw.poll()); }
+
+  close(): Promise<void> {
+    return this.#closing ??= this.#close();
+  }
+
+  async #close(): Promise<void> {
+    const waiting = this.#line.idle().catch(() => {});
+    this.#shut("closed");
+    await waiting;
+    if (this.#reporter.isWatched) await this.#reporter.send(true);
+    try {
+      await this.#core.raw.close();
+      // Received rows are gone from storage, and the application may end its worker next.
+      await allMade();
+    } catch (error) {
+      if (error !== terminated) throw fromRaw(error);
+    } finally {
+      this.#announce();
+    }
+  }
+
+  /** What the wasm side has to tell. */
+  noticed(notice: Notice): void {
+    if (this.#core.closed !== undefined) return;
+    if (notice.inspect) return void this.#reporter.send(false);
+    if (notice.hint) return this.#core.hints.receive(notice.hint);
+    this.#core.hints.updatePollError(notice);
+    for (const { attempt } of this.#open) attempt?.notify(notice.queues);
+    for (const { reason, message } of notice.dropped) this.#reporter.dropped(reason, message);
+    this.#outcomes.changed(notice.queues);
+    announce(this, notice);
+    this.#routes.servicesChanged();
+  }
+
+  /** The wasm side has closed. */
+  closed(reason: CloseReason): void {
+    this.#shut(reason);
+    queueMicrotask(() => this.#announce());
+  }
+
+  /** For a test clock. */
+  watched(): Watched { return watched(this.#owner, this.#routes); }
+
+  get [WATCH](): WatchHook { return watchHook(this.#core); }
+  get [OWNER](): Owner { return this.#owner; }
+  get [VERBS](): VerbCalls { return this.#verbs; }
+
+  get [SYNC](): SyncHook {
+    const core = this.#core;
+    return {
+      resume: (queues = []) => this.#endWaits(queues),
+      sagas: () => [...this.#owner.activations].filter(({ isSaga }) => isSaga),
+      isAllOnHold: (queue) => this.#views.isAllOnHold(queue),
+      isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
+      relay: async (source) => relayOnce(core, relaySource(source, this.name)),
+      warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
+    };
+  }
+
+  /** For `pocket-broker/fetch`. */
+  get [FETCH](): FetchHook { return fetchHook(this.#core, this.#views); }
+
+  /** For the inspector. */
+  get [INSPECT](): InspectorHook { return inspectorHook(this.#core, this.#reporter, super.addEventListener.bind(this) as Broker["addEventListener"]); }
+
+  /** Ends every back-off and the waits of postponed messages, and in the queues `failedIn` those of failed messages too. */
+  #endWaits(failedIn: readonly string[]): Promise<void> {
+    return openRaw(this.#core).resumeQueues(failedIn).catch(rethrowOf(this.#core));
+  }
+
+  /** Makes a call after the sends before it, whose bodies may not be ready yet. */
+  #inTurn<T>(task: (raw: RawBroker) => Promise<T>): Promise<T> {
+    return this.#line.run(openRaw(this.#core), task).catch(rethrowOf(this.#core));
+  }
+
+  #shut(reason: CloseReason): void {
+    if (this.#core.closed !== undefined) return;
+    this.#core.closed = reason;
+    onTrap.delete(this.#terminate);
+    this.#stopResuming();
+    this.#leaving?.close();
+    this.#routes.close();
+    this.#outcomes.close();
+    for (const unit of this.#open) {
+      const error = closedError(this.#core);
+      unit.stop(error, error);
+    }
+    for (const activation of this.#owner.activations) activation.close();
+  }
+
+  #readers(queue: string): number {
+    return [...this.#owner.activations].reduce((sum, activation) => sum + (activation.queue === queue ? activation.readers : 0), 0);
+  }
+
+  #announce(): void {
+    if (this.#announced) return;
+    this.#announced = true;
+    release(this.#core.raw, () => openRaw(this.#core));
+    fire(this, "close", { reason: this.#core.closed ?? "closed" });
+  }
+
+  beginDialog(options: BeginDialog): Promise<Conversation> { return this.#verbs.beginDialog(options); }
+  send(to: ConversationRef, messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId>;
+  send(to: readonly ConversationRef[], messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId[]>;
+  send(to: any, messageType: string, body?: unknown, options?: SendOptions): Promise<any> { return this.#verbs.send(to, messageType, body, options); }
+  sendMany(to: ConversationRef, messages: readonly OutgoingMessage[], options?: Omit<SendOptions, "headers">): Promise<MessageId[]> { return this.#verbs.sendMany(to, messages, options); }
+  enqueue(queue: string, body?: unknown, options?: EnqueueOptions): Promise<MessageId> { return this.#verbs.enqueue(queue, body, options); }
+  enqueueMany(queue: string, bodies: readonly unknown[], options?: Omit<EnqueueOptions, "dedupeId">): Promise<MessageId[]> { return this.#verbs.enqueueMany(queue, bodies, options); }
+  receive<B = any>(queue: string, options?: ReceiveOptions): Promise<Message<B>[]> { return this.#verbs.receive<B>(queue, options); }
+  beginConversationTimer(conversation: ConversationRef, timeout: number | null, options?: TimerOptions): Promise<void> { return this.#verbs.beginConversationTimer(conversation, timeout, options); }
+  moveConversation(conversation: ConversationRef, to: GroupRef): Promise<void> { return this.#verbs.moveConversation(conversation, to); }
+  endConversation(conversation: ConversationRef, options?: EndOptions): Promise<EndResult> { return this.#verbs.endConversation(conversation, options); }
+  getGroupState<T = any>(group: GroupRef): Promise<T | undefined> { return this.#verbs.getGroupState<T>(group); }
+  setGroupState(group: GroupRef, state: unknown): Promise<void> { return this.#verbs.setGroupState(group, state); }
+
+  #read(): ViewCalls {
+    noteRead(this.name);
+    return this.#views;
+  }
+
+  select<B = any>(queue: string, filter?: RowFilter): Rows<Message<B>> { return this.#read().select<B>(queue, filter); }
+  count(queue: string, filter?: RowFilter): Promise<number> { return this.#read().count(queue, filter); }
+  pending(queue: string, filter?: PendingFilter): PendingRows<any> { return this.#read().pending(queue, filter); }
+  outcomes<R>(queue: string, filter?: OutcomeFilter): Rows<Outcome<R>> { return this.#read().outcomes<R>(queue, filter); }
+  queues(): Promise<QueueInfo[]> { return this.#read().queues(); }
+  conversation(conversation: ConversationRef): ReturnType<Views["conversation"]> { return this.#read().conversation(conversation); }
+  conversations(filter?: Parameters<Views["conversations"]>[0]): Rows<ConversationEndpoint> { return this.#read().conversations(filter); }
+  groups(filter?: Parameters<Views["groups"]>[0]): Rows<ConversationGroup> { return this.#read().groups(filter); }
+  stats(): Promise<BrokerStats> { return this.#read().stats(); }
+  transmissionQueue(filter?: Parameters<Views["transmissionQueue"]>[0]): ReturnType<Views["transmissionQueue"]> { return this.#read().transmissionQueue(filter); }
+  failed(filter?: Parameters<Views["failed"]>[0]): ReturnType<Views["failed"]> { return this.#read().failed(filter); }
+  get delayed(): DelayedMessages { return new DelayedCalls(this.#read(), this.#verbs); }
+  archive(filter?: Parameters<Views["archive"]>[0]): ReturnType<Views["archive"]> { return this.#read().archive(filter); }
+
+  [asyncDispose](): Promise<void> { return this.close(); }
+  get [Symbol.toStringTag](): string { return "Broker"; }
+}

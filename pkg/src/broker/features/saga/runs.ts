@@ -1,0 +1,108 @@
+// Reading and repairing the runs of a saga. That needs none of its functions, so the inspector can do it too.
+import { unpack } from "../../body/blobs.js";
+import { dateOrNull } from "../../body/messages.js";
+import { type Core, openRaw, rethrowOf } from "../../client/core.js";
+import { RowPages } from "../../client/rows.js";
+import { VIEWS, type ViewCalls } from "../../client/views.js";
+import type { Views } from "../../types/broker.js";
+import type { Rows } from "../../types/messages.js";
+import type { Key } from "../../types/pending.js";
+import type { Run, SagaRuns } from "../../types/saga.js";
+import { keyText, oneOf, options } from "../../../shared/check.js";
+import { noteRead } from "../../util/direct-reads.js";
+import { reading } from "../../../shared/errors.js";
+import type { Page, RawRun, RunFilter } from "../../wasm/generated.js";
+import { follow } from "../watch-views.js";
+
+const STATES = ["running", "compensating", "stuck", "done", "undone", "abandoned"] as const;
+
+/** With its input and results decoded. `isLenient`: the codec's error stands in for a body. */
+export async function runOf(
+  core: Core,
+  { events, retryAt, deadline, ...rest }: RawRun,
+  isLenient = false,
+): Promise<Run> {
+  const { conversationHandle } = rest;
+  const bodies = await Promise.all(
+    events.map(async ({ body, packing }) => {
+      const stored = { body, packing, conversationHandle, messageId: `of the run "${rest.id}"` };
+      try {
+        const row = (await core.codec?.row(stored)) ?? stored;
+        return unpack(row.body, row.packing);
+      } catch (error) {
+        if (isLenient) return error;
+        throw error;
+      }
+    }),
+  );
+  const all = events.map(({ outcome, step, at, error }) => ({ outcome, step, at: new Date(at), error }));
+  const results = all.flatMap(({ outcome, step }, index) => (outcome === "done" ? [[step, bodies[index]]] : []));
+  return {
+    ...rest,
+    input: bodies[0],
+    results: Object.fromEntries(results),
+    retryAt: dateOrNull(retryAt),
+    deadline: dateOrNull(deadline),
+    startedAt: all[0]?.at,
+    endedAt: all.find(({ outcome }) => outcome === "ended" || outcome === "abandoned")?.at ?? null,
+    history: all.filter(({ outcome }) => !["started", "undoadded", "ended"].includes(outcome)),
+  } as Run;
+}
+
+export const runId = (id: unknown): string => reading(() => keyText(id, "id"));
+
+export class Runs implements SagaRuns {
+  readonly name: string;
+  readonly #core: Core;
+  readonly #isLenient: boolean;
+
+  constructor(core: Core, name: string, isLenient = false) {
+    this.name = name;
+    this.#core = core;
+    this.#isLenient = isLenient;
+  }
+
+  async get(id: Key, views?: Views): Promise<Run | undefined> {
+    return (await this.#page({ id: runId(id) }, null, views)).rows[0];
+  }
+
+  list(filter?: unknown, views?: Views): Rows<Run> {
+    return new RowPages(async (token, all) => {
+      const wanted = reading(() => options(filter, "filter", { state: (state, name) => oneOf(state, name, STATES) }));
+      const page = await this.#page(wanted, token, views);
+      while (all && page.next !== null) {
+        const { rows, next } = await this.#page(wanted, page.next, views);
+        page.rows.push(...rows);
+        page.next = next;
+      }
+      return page;
+    });
+  }
+
+  cancel(id: Key): Promise<boolean> {
+    return this.#change(id, "cancel");
+  }
+
+  retry(id: Key): Promise<boolean> {
+    return this.#change(id, "retry");
+  }
+
+  abandon(id: Key): Promise<boolean> {
+    return this.#change(id, "abandon");
+  }
+
+  async #page(filter: RunFilter, token: unknown, views: Views | undefined): Promise<Page<Run>> {
+    const core = this.#core;
+    if (!follow(views, this.name, filter.id)) noteRead(core.name);
+    const source = (views as { [VIEWS]?: ViewCalls } | undefined)?.[VIEWS] ?? openRaw(core);
+    const { rows, next } = await source.runs(this.name, filter, token).catch(rethrowOf(core));
+    return { rows: await Promise.all(rows.map((run) => runOf(core, run, this.#isLenient))), next };
+  }
+
+  /** After the starts before it, whose inputs may not be ready yet. */
+  async #change(given: Key, action: "cancel" | "retry" | "abandon"): Promise<boolean> {
+    const core = this.#core;
+    const id = runId(given);
+    return core.line.run(openRaw(core), (raw) => raw.changeRun(this.name, id, action)).catch(rethrowOf(core));
+  }
+}

@@ -1,0 +1,116 @@
+// `saga`. The engine decides what each run does next (src/model/saga), and steps.ts calls the application.
+import { type Core, openRaw, rethrowOf } from "../../client/core.js";
+import { VERBS, type VerbCalls } from "../../client/verbs.js";
+import type { Broker } from "../../types/broker.js";
+import type { Definitions } from "../../types/definitions.js";
+import type { Key } from "../../types/pending.js";
+import type {
+  InferredSteps,
+  KnownResults,
+  NoDefinitions,
+  OnlyOptions,
+  Run,
+  Saga,
+  SagaOptions,
+} from "../../types/saga.js";
+import { bindMembers } from "../../util/bind.js";
+import { describe, instant, options, positiveMilliseconds, text } from "../../../shared/check.js";
+import { asyncDispose } from "../../util/dispose.js";
+import { invalid, isBrokerError, reading } from "../../../shared/errors.js";
+import { report } from "../../../shared/unheard.js";
+import type { Plan, RawTask } from "../../wasm/generated.js";
+import { OWNER, type Owner, type ReaderPool, startPool } from "../activation.js";
+import { readers } from "../activation-settings.js";
+import type { Work } from "../handlers.js";
+import { ResultWaits } from "./results.js";
+import { Runs, runId } from "./runs.js";
+import { readSteps, takeStep } from "./steps.js";
+
+/**
+ * Defines a saga, and starts working on its runs in this tab. A run takes the steps in order. If one is refused, the run is cancelled or its deadline
+ * passes, it undoes those that may have taken effect, last first. Call this in every tab, at every start of the app.
+ *
+ * A run keeps the list of steps that it was started with. If this release lacks the next one, the run waits for a release that has it.
+ *
+ * The types of the input and the results are inferred. Inside the steps, a result is `any` if its `run` has a parameter without a type.
+ * `saga<Input, Results>(…)` types those too.
+ *
+ * Errors: InvalidArgument; DefinitionConflict if an ordinary queue has the name; storage errors.
+ */
+export function saga<
+  Input,
+  Results extends Record<Names, unknown>,
+  D extends Definitions = NoDefinitions,
+  Names extends PropertyKey = never,
+  Known = KnownResults<Results>,
+  Given extends string = never,
+>(
+  broker: Broker<D>,
+  name: string,
+  options: SagaOptions<InferredSteps<Input, Results, D, Names, Known>> & OnlyOptions<Given>,
+): Promise<Saga<Input, Results>>;
+export async function saga(broker: Broker, name: string, given: unknown): Promise<Saga> {
+  const owner = reading(() => (broker as { [OWNER]?: Owner } | undefined)?.[OWNER]);
+  if (owner === undefined) throw invalid("broker", `must be what openBroker resolves with, not ${describe(broker)}`);
+  const { core } = owner;
+  const { steps, keep, maxReaders } = reading(() => {
+    text(name, "name");
+    return options(given, "options", { steps: readSteps, keep: positiveMilliseconds, maxReaders: readers });
+  });
+  if (steps === undefined) throw invalid("steps", "is missing: pass { steps: { name: { run, undo } } }");
+  const plan = { steps: [...steps].map(([name, { undo }]) => ({ name, hasUndo: undo !== undefined })), keep };
+  await openRaw(core).defineSaga(name, plan).catch(rethrowOf(core));
+  const work: Work = {
+    isReplay: false,
+    steps: plan.steps,
+    timeoutOf: (step) => steps.get(step)?.timeout,
+    run: (_messages, tx, _attempt, _results, task) => takeStep(core, name, steps, task as RawTask, tx),
+  };
+  return new RunningSaga(core, broker, name, plan, startPool(owner, name, work, { maxReaders }, false));
+}
+
+const verbsOf = (value: unknown): VerbCalls | undefined => (value as { [VERBS]?: VerbCalls })[VERBS];
+
+class RunningSaga extends Runs implements Saga {
+  readonly #core: Core;
+  readonly #broker: Broker;
+  readonly #plan: Plan;
+  readonly #pool: ReaderPool;
+  readonly #results: ResultWaits;
+
+  constructor(core: Core, broker: Broker, name: string, plan: Plan, pool: ReaderPool) {
+    super(core, name);
+    this.#core = core;
+    this.#broker = broker;
+    this.#plan = plan;
+    this.#pool = pool;
+    this.#results = new ResultWaits(core, broker, this);
+    // A saga has no `done` to catch, and the broker has an event for its close.
+    pool.done.catch((error: unknown) => {
+      if (!isBrokerError(error, "Closed")) report(`The saga "${name}" has stopped`, error, "Call `saga` again.");
+    });
+    bindMembers(this);
+  }
+
+  async start(id: Key, input: unknown, given?: unknown): Promise<boolean> {
+    const { deadline, tx = this.#broker } = reading(() =>
+      options(given, "options", { deadline: instant, tx: (tx) => tx }),
+    );
+    const verbs = reading(() => verbsOf(tx));
+    if (verbs?.broker !== this.#core.name)
+      throw invalid("tx", `must be a transaction of the saga's broker, not ${describe(tx)}`);
+    return verbs.startRun(this.name, runId(id), input, { ...this.#plan, deadline });
+  }
+
+  result(id: Key, options?: unknown): Promise<Run> {
+    return this.#results.wait(id, options);
+  }
+
+  stop(): Promise<void> {
+    return this.#pool.stop();
+  }
+
+  [asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+}
