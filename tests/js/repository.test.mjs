@@ -52,7 +52,7 @@ const LAYERS = [
   ["client"],
   ["features"],
   ["broker", "checked", "index", "open"],
-  ["entries", "outbox", "react", "testing"],
+  ["add-on", "entries", "outbox", "react", "testing"],
 ];
 
 const sources = readdirSync(join(ROOT, "pkg/src"), { recursive: true }).filter((path) => /\.tsx?$/.test(path));
@@ -76,6 +76,34 @@ function importsOf(path) {
     .filter((target) => !target.startsWith("../"));
 }
 
+/** Beside its own files, what each folder of pkg/src may import: whole folders, or single files. */
+const ADD_ON = ["shared/", "broker/index.js", "broker/add-on.js"];
+const MAY_IMPORT = {
+  shared: [],
+  broker: ["shared/"],
+  offline: ADD_ON,
+  inspector: ADD_ON,
+  nats: ADD_ON,
+  classic: ["broker/", "offline/"],
+};
+
+test("the broker imports no other product, and those import only its public API and its interface for add-ons", () => {
+  const forbidden = sources.flatMap((path) => {
+    const folder = folderOf(path);
+    assert.ok(folder in MAY_IMPORT, `pkg/src/${path} is in no product. Move it into one.`);
+    const allowed = [`${folder}/`, ...MAY_IMPORT[folder]];
+    return importsOf(path)
+      .filter((target) => !allowed.some((start) => target.startsWith(start)))
+      .map((target) => `${path} imports ${target}`);
+  });
+  assert.deepEqual(forbidden, []);
+});
+
+test("shared/symbols.ts has every registered symbol of the package", () => {
+  const registering = sources.filter((path) => /\bSymbol\s*\.\s*for\b/.test(read(`pkg/src/${path}`)));
+  assert.deepEqual(registering, ["shared/symbols.ts"]);
+});
+
 test("no file of pkg/src/broker imports from a higher layer", () => {
   assert.ok(sources.some((path) => importsOf(path).length > 0));
   const upward = sources
@@ -94,6 +122,25 @@ test("no file of pkg/src/broker imports from a higher layer", () => {
 });
 
 const moduleOf = (path) => path.replace(/\.\w+$/, "");
+
+test("at least two products need each file of pkg/src/shared", () => {
+  const imports = new Map(sources.map((path) => [moduleOf(path), importsOf(path).map(moduleOf)]));
+  const needs = ["broker", "offline", "inspector", "nats"].map((product) => {
+    const needed = new Set([...imports.keys()].filter((name) => folderOf(name) === product));
+    // build.mjs injects it.
+    needed.add("shared/timers");
+    // The loop also visits the modules that it adds.
+    for (const name of needed) {
+      for (const next of imports.get(name) ?? []) if (folderOf(next) === "shared") needed.add(next);
+    }
+    return needed;
+  });
+  const isShared = (name) => needs.filter((needed) => needed.has(name)).length >= 2;
+  assert.deepEqual(
+    [...imports.keys()].filter((name) => folderOf(name) === "shared" && !isShared(name)),
+    [],
+  );
+});
 
 /** The groups of modules in pkg/src whose imports lead to each other. Type-only imports count. */
 function importCycles() {

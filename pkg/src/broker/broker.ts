@@ -9,16 +9,13 @@ import { DelayedCalls } from "./client/delayed.js";
 import { deliver } from "./features/deliver.js";
 import { normalise, queueOptions, remember, serviceChange } from "./client/definitions.js";
 import { logWarning, warnOfLimits } from "./client/warnings.js";
-import { asyncDispose } from "./util/dispose.js";
+import { asyncDispose, HOOKS } from "../shared/symbols.js";
 import { fromRaw, reading, safely } from "../shared/errors.js";
 import { onResume } from "./util/resume.js";
-import { announce, fire, fireCritical, watchHook } from "./client/events.js";
+import { announce, fire, fireCritical } from "./client/events.js";
 import { noting } from "./client/failure-events.js";
 import { swapInstanceId } from "../shared/eviction.js";
 import { cancelFilter, discardFilter, redriveFilter, retryFilter } from "./client/filters.js";
-import { fetchHook } from "./features/fetch-hook.js";
-import { FETCH, type FetchHook } from "./util/fetch-hooks.js";
-import { thrown } from "./features/handlers.js";
 import { EMPTY_NOTICE, Hints } from "./client/hints.js";
 import { Line } from "./client/line.js";
 import { deleteStagedBodies } from "./client/placeholders.js";
@@ -26,9 +23,8 @@ import { Leaving } from "./features/leaving.js";
 import { noteRead } from "./util/direct-reads.js";
 import { brokerStats } from "./body/messages.js";
 import { OutcomeWaits } from "./features/outcome.js";
-import { relayOnce, relaySource, RunningRelay } from "./features/relay.js";
+import { relaySource, RunningRelay } from "./features/relay.js";
 import { prepareBodies } from "./features/staged-bodies.js";
-import { INSPECT, inspectorHook, type InspectorHook } from "./features/inspector-hook.js";
 import { Reporter } from "./hooks/report.js";
 import { Routes, type GivenRoute } from "./features/routes.js";
 import type { CloseReason, Notice, OwnValidation, PreparedBodies, RawBroker } from "./wasm/raw.js";
@@ -37,8 +33,6 @@ import { request } from "./features/request.js";
 import { retryWith } from "./client/retry-with.js";
 import { watched } from "./features/watched.js";
 import { cancelTime, type Staged } from "./util/staged.js";
-import { SYNC, type SyncHook } from "./util/sync-hook.js";
-import { WATCH, type WatchHook } from "./util/watch-hook.js";
 import { transact, type UnitOfWork } from "./client/transaction.js";
 import { onTrap, terminated } from "./wasm/trap.js";
 import { allMade, nextTurn } from "./util/turns.js";
@@ -57,6 +51,8 @@ import { Users } from "./client/users.js";
 import { bodyKey } from "./client/validation.js";
 import { VerbCalls, VERBS } from "./client/verbs.js";
 import { ViewCalls } from "./client/views.js";
+import type { Hooks } from "./hooks/hooks.js";
+import { brokerHooks } from "./features/hooks.js";
 
 // The import must work where there is neither (on a server); opening a broker needs both.
 const Target = (globalThis.EventTarget ?? Object) as typeof EventTarget;
@@ -116,7 +112,7 @@ export class PocketBroker extends Target implements Broker {
       routes: this.#routes.services,
     }));
     // If this fails, each wait ends at its own time.
-    this.#stopResuming = onResume(() => safely(() => this.#endWaits([]).catch(() => {})));
+    this.#stopResuming = onResume(() => safely(() => openRaw(core).resumeQueues([]).catch(() => {})));
     onTrap.add(this.#terminate);
     core.hints.opened();
     bindMembers(this);
@@ -300,31 +296,12 @@ export class PocketBroker extends Target implements Broker {
   /** For a test clock. */
   watched(): Watched { return watched(this.#owner, this.#routes); }
 
-  get [WATCH](): WatchHook { return watchHook(this.#core); }
   get [OWNER](): Owner { return this.#owner; }
   get [VERBS](): VerbCalls { return this.#verbs; }
 
-  get [SYNC](): SyncHook {
-    const core = this.#core;
-    return {
-      resume: (queues = []) => this.#endWaits(queues),
-      sagas: () => [...this.#owner.activations].filter(({ isSaga }) => isSaga),
-      isAllOnHold: (queue) => this.#views.isAllOnHold(queue),
-      isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
-      relay: async (source) => relayOnce(core, relaySource(source, this.name)),
-      warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
-    };
-  }
-
-  /** For `pocket-broker/fetch`. */
-  get [FETCH](): FetchHook { return fetchHook(this.#core, this.#views); }
-
-  /** For the inspector. */
-  get [INSPECT](): InspectorHook { return inspectorHook(this.#core, this.#reporter, super.addEventListener.bind(this) as Broker["addEventListener"]); }
-
-  /** Ends every back-off and the waits of postponed messages, and in the queues `failedIn` those of failed messages too. */
-  #endWaits(failedIn: readonly string[]): Promise<void> {
-    return openRaw(this.#core).resumeQueues(failedIn).catch(rethrowOf(this.#core));
+  get [HOOKS](): Hooks {
+    const addEventListener = super.addEventListener.bind(this) as Broker["addEventListener"];
+    return { broker: brokerHooks(this.#owner, this.#views, this.#reporter, { instanceId: this.instanceId, addEventListener }) };
   }
 
   /** Makes a call after the sends before it, whose bodies may not be ready yet. */

@@ -1,17 +1,14 @@
 import { abortSignal, describe, finiteMilliseconds, milliseconds, number, oneOf, options, positiveMilliseconds, text, whole } from "../shared/check.js";
 import { PocketBroker } from "./broker.js";
-import { hookOf, type ClockHook } from "./hooks/clock-hook.js";
+import type { ClockHook } from "./hooks/clock-hook.js";
 import { Codec } from "./body/codec.js";
 import { fits, limitsOf } from "./body/limits.js";
 import { functionsFor, lacking, misshapen } from "./features/delayed-store.js";
 import { BrokerError, invalid, isBrokerError, reading, rethrow } from "../shared/errors.js";
 import { swapInstanceId } from "../shared/eviction.js";
 import { itemsWith, removeItem } from "../shared/local-storage.js";
-import { fetchDatabase, journalPrefix } from "./util/fetch-hooks.js";
-import { notesPrefix, receiptDatabase } from "../offline/util/forms-hook.js";
+import { fetchDatabase, journalPrefix, notesPrefix, receiptDatabase, usersDatabase } from "../shared/databases.js";
 import { leavingPrefix } from "./util/staged.js";
-import { isOnlyAsked } from "./hooks/opening-spy.js";
-import { usersDatabase } from "./util/users-database.js";
 import { nextTurn } from "./util/turns.js";
 import { load } from "./wasm/load.js";
 import { unlessAborted } from "../shared/abort.js";
@@ -21,6 +18,7 @@ import { release } from "./wasm/release.js";
 import type { Broker, Clock, OpenOptions } from "./types/broker.js";
 import type { Definitions } from "./types/definitions.js";
 import type { DelayedDeliverySettings, DelayedMessageStore } from "./types/delayed.js";
+import { hooksOf } from "./hooks/hooks.js";
 
 const DURABILITIES = ["strict", "relaxed"] as const;
 const STORAGES = ["indexeddb", "memory"] as const;
@@ -54,7 +52,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
       delayedDelivery,
     });
   });
-  if (isOnlyAsked(name, openOptions)) return new Promise(() => {});
+  if (hooksOf(globalThis).spy?.(name, openOptions)) return new Promise(() => {});
   signal?.throwIfAborted();
   const { store: custom, ...settings } = given;
   const store = custom === undefined ? undefined : reading(() => functionsFor(custom, name));
@@ -178,7 +176,7 @@ const clocks = new WeakMap<Clock, ClockFunctions>();
 function readClock(value: unknown, argument: string): { hook: ClockHook | undefined; functions: ClockFunctions } {
   const clock = value as Partial<Clock> | null;
   if (typeof clock !== "object" || typeof clock?.now !== "function") throw invalid(argument, `must be an object with a method now(), not ${describe(value)}`);
-  const hook = hookOf(clock);
+  const hook = hooksOf(clock).clock;
   const sleep = hook?.sleep ?? clock.sleep;
   if (sleep !== undefined && typeof sleep !== "function") throw invalid(`${argument}.sleep`, `must be a function of milliseconds and an AbortSignal, not ${describe(sleep)}`);
   let functions = clocks.get(clock as Clock);

@@ -13,5 +13,5 @@
 export { toStoredRequest } from "../shared/request/to-stored-request.js";
 export { openOutbox } from "./outbox/open.js";
 export { stage, stageCancel, stageSend } from "./outbox/stage.js";
-export type { StoredRequest } from "../offline/types/http.js";
+export type { StoredRequest } from "../shared/types/request.js";
 export type { Outbox, OutboxOptions, StageArguments, StagingStore } from "./types/outbox.js";

@@ -8,16 +8,12 @@
 
 import { useEffect, useInsertionEffect, useMemo, useRef, useState, useSyncExternalStore } from "react";
 import { asksForOther, callOpen, isSame, keyOf, type Open, opensOther, queriesOther, type Read } from "./react/closures.js";
-import { ASK_USER, askUserOf, SENDER, senderOf } from "./hooks/attempts.js";
 import { isPlain } from "../shared/check.js";
 import { coalesced } from "../shared/coalesce.js";
 import { onResume } from "./util/resume.js";
 import { doubled, sleep } from "../shared/waiting.js";
-import { REREAD, type Reread } from "./util/watch-hook.js";
-import { BrokerError, isBrokerError, watch } from "./index.js";
-import type {
-  Activation, ActivationOptions, Broker, BrokerStats, Definitions, Handler, HandlerOf, Live, NamesOf, RowFilter, Selected, Views,
-} from "./index.js";
+import { type Activation, type ActivationOptions, type Broker, BrokerError, type BrokerStats, type Definitions, type Handler, type HandlerOf, isBrokerError, type Live, type NamesOf, type RowFilter, type Selected, type Views, watch } from "./index.js";
+import { hooksOf, replayOf, withHooks } from "./hooks/hooks.js";
 
 /** Milliseconds between attempts to download the wasm. The wait doubles from the first to the longest. */
 const FIRST_WAIT = 1_000;
@@ -157,7 +153,7 @@ function newQuery<T>(broker: Broker, read: Read<T>): Query<T> {
     catchUp: coalesced(async (): Promise<void> => {
       // A result that never repeats, as one with a function in it, causes a render after each read.
       if (changes > QUICK_REREADS) await sleep(doubled(1, changes, LONGEST_REST), new AbortController().signal);
-      if (used && used !== query.read) changes = await (Reflect.get(live, REREAD) as Reread)(isSame) ? 0 : changes + 1;
+      if (used && used !== query.read) changes = await hooksOf(live).reread?.(isSame) ? 0 : changes + 1;
     }),
   };
   return query;
@@ -195,7 +191,7 @@ export function useActivation(
   broker: Broker | undefined, queue: string, handler: Handler, options?: ActivationOptions,
 ): Activation | undefined {
   // The handler's message types, or whether it is `replay`. `activate` reads these once, so a change restarts the activation.
-  const shape = isByType(handler) ? JSON.stringify(Object.keys(handler)) : senderOf(handler) !== undefined;
+  const shape = isByType(handler) ? JSON.stringify(Object.keys(handler)) : replayOf(handler) !== undefined;
   // Not a ref: a reader that is still finishing on the previous queue must not get the next queue's handler.
   const latest = useMemo(() => ({ handler }), [broker, queue, shape]);
   useInsertionEffect(() => { latest.handler = handler; });
@@ -241,7 +237,7 @@ async function openWhenReachable<T>(open: () => Promise<T>, unmounted: AbortSign
 function forwardTo(latest: { handler: any }): Handler {
   const forward = (current: () => any) => (typeof current() === "function" ? (...call: unknown[]) => current()(...call) : current());
   // An activation treats `replay` differently from a handler that calls it.
-  if (senderOf(latest.handler)) return Object.assign(forward(() => latest.handler), { [SENDER]: forward(() => senderOf(latest.handler)), [ASK_USER]: forward(() => askUserOf(latest.handler)) });
+  if (replayOf(latest.handler)) return withHooks(forward(() => latest.handler), { replay: { send: forward(() => replayOf(latest.handler)?.send), askUser: forward(() => replayOf(latest.handler)?.askUser) } });
   if (!isByType(latest.handler)) return forward(() => latest.handler);
   return Object.fromEntries(Object.keys(latest.handler).map((type) => [type, forward(() => latest.handler[type])]));
 }

@@ -5,11 +5,12 @@
  */
 import { abortSignal, describe, duration, instant } from "../shared/check.js";
 import { checked } from "./checked.js";
-import { withHook, type Watched } from "./hooks/clock-hook.js";
+import type { Watched } from "./hooks/clock-hook.js";
 import { nextTurn } from "./util/turns.js";
 import { BrokerError } from "./index.js";
 import type { Clock } from "./types/broker.js";
 import type { Instant } from "./types/verbs.js";
+import { withPrivateHooks } from "./hooks/hooks.js";
 
 export { checkDelayedMessageStore } from "./testing/store-kit.js";
 
@@ -160,7 +161,7 @@ export function testClock(start?: Instant): TestClock {
       return gone;
     },
   };
-  return withHook(clock, { sleep: sleepIn(own), limit: sleepIn(others, true), watch: (broker) => void brokers.add(broker) });
+  return withPrivateHooks(clock, { clock: { sleep: sleepIn(own), limit: sleepIn(others, true), watch: (broker) => void brokers.add(broker) } });
 }
 
 function refused(argument: string, wanted: string, given: unknown): BrokerError {

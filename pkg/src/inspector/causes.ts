@@ -1,5 +1,5 @@
 // Why the broker has dropped a message, in words.
-import type { ArchiveRow } from "../broker/body/messages.js";
+import type { ArchiveRow } from "../broker/add-on.js";
 import type { DropCause } from "../broker/index.js";
 
 /** None is a part of another, so a search for one finds only its messages. */

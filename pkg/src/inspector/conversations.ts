@@ -1,7 +1,6 @@
 // Conversations as a whole. The broker's own view lists endpoints, of which a conversation has one or two here.
-import type { InspectorHook } from "../broker/features/inspector-hook.js";
+import type { BrokerHooks, InspectedConversation } from "../broker/add-on.js";
 import type { Broker } from "../broker/index.js";
-import type { RawInspected } from "../broker/wasm/raw.js";
 import { redacted } from "./credentials.js";
 import { errorText, number } from "./format.js";
 import { print } from "./print.js";
@@ -12,9 +11,9 @@ const STATE_LENGTH = 2_000;
 
 export const SEARCHED = `names, ids and the first ${number(STATE_LENGTH)} characters of the group state. Messages and Archive search bodies`;
 
-export type Side = RawInspected["sides"][number];
+export type Side = InspectedConversation["sides"][number];
 
-export interface Conversation extends Omit<RawInspected, "sides"> {
+export interface Conversation extends Omit<InspectedConversation, "sides"> {
   sides: [Side, ...Side[]];
 }
 
@@ -29,16 +28,17 @@ async function inPages<R>(ids: string[], read: (ids: string[]) => Promise<R[]>):
 }
 
 /** The conversation of each handle, in order. One that is gone has only its handles. */
-export const conversationsOf = (hook: InspectorHook, handles: string[]): Promise<(RawInspected | null)[]> =>
+export const conversationsOf = (hook: BrokerHooks, handles: string[]): Promise<(InspectedConversation | null)[]> =>
   inPages(handles, hook.conversations);
 
-export const isOpen = (found: RawInspected | null | undefined): found is Conversation => Boolean(found?.sides.length);
+export const isOpen = (found: InspectedConversation | null | undefined): found is Conversation =>
+  Boolean(found?.sides.length);
 
 /** Whether this side has ended. */
 export const isOver = ({ state }: Side["endpoint"]): boolean => state === "DO" || state === "CD";
 
 /** The state of each group that has one, as text on one line. It tells a list's reader which order a saga is about. */
-export async function statePreviews(hook: InspectorHook, conversations: Conversation[]): Promise<Map<string, string>> {
+export async function statePreviews(hook: BrokerHooks, conversations: Conversation[]): Promise<Map<string, string>> {
   const sides = conversations.flatMap(({ isLane, sides }) => (isLane ? [] : sides));
   const groups = [...new Set(sides.map(({ endpoint }) => endpoint.conversationGroupId))];
   const preview = (state: PromiseSettledResult<unknown>): string => {
@@ -52,7 +52,7 @@ export async function statePreviews(hook: InspectorHook, conversations: Conversa
 /** Those that have a matching endpoint, without the lanes of the error queue. A saga's runs have a view of their own, and are found only by their group. */
 export async function listConversations(
   broker: Broker,
-  hook: InspectorHook,
+  hook: BrokerHooks,
   filter?: Parameters<Broker["conversations"]>[0],
 ): Promise<Conversation[]> {
   const handles = new Map<string, string>();

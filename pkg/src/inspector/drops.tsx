@@ -1,6 +1,6 @@
 // The messages that the broker has dropped, as far as the open tabs and workers remember them.
 import type { VNode } from "preact";
-import type { Drop } from "../broker/hooks/report.js";
+import type { Drop } from "../broker/add-on.js";
 import { useInspection } from "./context.js";
 import { GoButton } from "./controls.js";
 import { clockTime, quoted, sentence } from "./format.js";

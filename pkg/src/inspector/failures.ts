@@ -1,5 +1,5 @@
 // The failed messages without their bodies, and the dialogs that they failed in. The broker has no index by dialog.
-import type { InspectorHook } from "../broker/features/inspector-hook.js";
+import type { BrokerHooks } from "../broker/add-on.js";
 import type { Broker, FailedMessage } from "../broker/index.js";
 import { conversationsOf } from "./conversations.js";
 
@@ -22,12 +22,12 @@ export interface FailureIndex {
 
 export class Failures {
   readonly #broker: Broker;
-  readonly #hook: InspectorHook;
+  readonly #hook: BrokerHooks;
   /** The queues that have held a failed message. `delayedDelivery.errorQueue` can name any. */
   readonly #queues = new Set(["error"]);
   #cached: { count: number; index: Promise<FailureIndex> } | undefined;
 
-  constructor(broker: Broker, hook: InspectorHook, signal: AbortSignal) {
+  constructor(broker: Broker, hook: BrokerHooks, signal: AbortSignal) {
     this.#broker = broker;
     this.#hook = hook;
     broker.addEventListener(

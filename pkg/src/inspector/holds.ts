@@ -1,5 +1,5 @@
 // Finds the messages that are on hold. The broker keeps no count of them by queue, and a search reads the whole queue, so it is repeated only when needed.
-import type { InspectorHook } from "../broker/features/inspector-hook.js";
+import type { BrokerHooks } from "../broker/add-on.js";
 import type { Broker } from "../broker/index.js";
 import { Pacer } from "./pacer.js";
 
@@ -14,7 +14,7 @@ export class Holds {
   /** Resolves when every queue has been searched once. */
   readonly searched: Promise<void>;
   readonly #broker: Broker;
-  readonly #hook: InspectorHook;
+  readonly #hook: BrokerHooks;
   readonly #signal: AbortSignal;
   readonly #pacer: Pacer;
   readonly #ids = new Map<string, OnHold>();
@@ -23,7 +23,7 @@ export class Holds {
   /** Queues that have changed since their last search began. */
   readonly #changed = new Set<string>();
 
-  constructor(broker: Broker, hook: InspectorHook, notify: () => void, signal: AbortSignal) {
+  constructor(broker: Broker, hook: BrokerHooks, notify: () => void, signal: AbortSignal) {
     this.#broker = broker;
     this.#hook = hook;
     this.#signal = signal;

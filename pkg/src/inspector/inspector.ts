@@ -5,7 +5,7 @@
  * @packageDocumentation
  */
 import { brokerDatabases } from "./databases.js";
-import type { Broker } from "../broker/types/broker.js";
+import type { Broker } from "../broker/index.js";
 import { outsideAngular } from "../shared/zones.js";
 
 const Base = (globalThis.HTMLElement ?? Object) as typeof HTMLElement;

@@ -1,6 +1,6 @@
 // Keeps the figures that all views share up to date, and records their history for the plots.
 import type { Broker, BrokerEvents, BrokerStats, QueueInfo } from "../broker/index.js";
-import { INSPECT, type InspectorHook } from "../broker/features/inspector-hook.js";
+import { type BrokerHooks, hooksOf } from "../broker/add-on.js";
 import { Failures } from "./failures.js";
 import { errorText } from "./format.js";
 import { Holds } from "./holds.js";
@@ -41,7 +41,7 @@ export interface Sample {
 }
 
 export class Monitor {
-  readonly hook: InspectorHook;
+  readonly hook: BrokerHooks;
   readonly failures: Failures;
   readonly peers: Peers;
   readonly holds: Holds;
@@ -61,9 +61,9 @@ export class Monitor {
     const { signal } = this.#stop;
     this.#broker = broker;
     this.#notify = notify;
-    this.hook = (broker as Broker & { [INSPECT]: InspectorHook })[INSPECT];
+    this.hook = hooksOf(broker).broker as BrokerHooks;
     this.failures = new Failures(broker, this.hook, signal);
-    this.peers = new Peers(broker, signal);
+    this.peers = new Peers(this.hook, signal);
     const pacer = new Pacer(() => this.#read(), signal);
     this.holds = new Holds(broker, this.hook, () => pacer.request(), signal);
     let changedAt = -Infinity;

@@ -4,10 +4,11 @@ import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import plotStyles from "uplot/dist/uPlot.min.css";
 import { safely } from "../shared/errors.js";
 import type { Broker } from "../broker/index.js";
-import { INSPECT } from "../broker/features/inspector-hook.js";
 import { App, type Settings } from "./app.js";
 import { openExisting } from "./databases.js";
 import { errorText } from "./format.js";
+import { HOOKS } from "../shared/symbols.js";
+import { hooksOf } from "../broker/add-on.js";
 import styles from "./styles.css";
 
 export function mount(root: ShadowRoot, broker: Broker | undefined, db: string | null, settings: Settings): void {
@@ -43,7 +44,7 @@ function Content({ broker, db, settings }: { broker: Broker | undefined; db: str
 }
 
 /** A proxy of a Broker, as reactive frameworks make, has its methods but can't call them: reading `delayed` throws. */
-const isBroker = (broker: Broker) => safely(() => INSPECT in broker && broker.delayed !== undefined);
+const isBroker = (broker: Broker) => safely(() => HOOKS in broker && hooksOf(broker).broker !== undefined && broker.delayed !== undefined);
 
 function ByName({ name, settings }: { name: string; settings: Settings }) {
   const [{ broker, error }, setOutcome] = useState<{ broker?: Broker; error?: string }>({});

@@ -1,12 +1,8 @@
 // Adds up the reports of every Broker that has the database open, in any tab or worker.
-import type { Broker } from "../broker/index.js";
-import type { Notice } from "../broker/wasm/raw.js";
-import { EMPTY_NOTICE } from "../broker/client/hints.js";
-import { reportChannel, type Drop, type Report } from "../broker/hooks/report.js";
+import type { BrokerHooks, Drop, Report } from "../broker/add-on.js";
 
 /** A Broker that has missed this many questions is no longer listed: its tab was closed or frozen. */
 const MISSED = 6;
-const QUESTION: Notice = { ...EMPTY_NOTICE, inspect: true };
 
 export interface Totals { enqueued: number; received: number; transmitted: number; rollbacks: number }
 
@@ -20,21 +16,16 @@ interface Peer {
 export class Peers {
   readonly #startedAt = Date.now();
   readonly #contexts = new Map<number, Map<number, Peer>>();
-  readonly #name: string;
+  readonly #hook: BrokerHooks;
 
-  constructor(broker: Broker, signal: AbortSignal) {
-    this.#name = broker.name;
-    const reports = reportChannel(broker.instanceId);
-    reports.onmessage = ({ data }: MessageEvent<Report>) => this.add(data);
-    signal.addEventListener("abort", () => reports.close());
+  constructor(hook: BrokerHooks, signal: AbortSignal) {
+    this.#hook = hook;
+    hook.onReport((report) => this.add(report), signal);
   }
 
   ask(): void {
     for (const peer of this.#all()) peer.missed += 1;
-    // The channel of src/web/wake.rs. Left open, it would be sent a copy of every commit notice.
-    const channel = new BroadcastChannel(`pocket-broker:${this.#name}`);
-    channel.postMessage(QUESTION);
-    channel.close();
+    this.#hook.askForReports();
   }
 
   add(report: Report): void {

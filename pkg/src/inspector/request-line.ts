@@ -1,5 +1,5 @@
 // A stored request in a list: "POST /notes · 403". Printed as objects, all requests would begin alike.
-import type { Reason } from "../broker/types/pending.js";
+import type { Reason } from "../broker/index.js";
 import { safely } from "../shared/errors.js";
 import { clipped } from "./format.js";
 

@@ -1,6 +1,6 @@
 // Tells whether a retry can bring a message back to where it has failed. A message in the error queue outlives its dialog.
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { InspectorHook } from "../broker/features/inspector-hook.js";
+import type { BrokerHooks } from "../broker/add-on.js";
 import { useInspection } from "./context.js";
 import { conversationsOf, isOver } from "./conversations.js";
 import { errorText } from "./format.js";
@@ -11,7 +11,7 @@ interface Returning {
 }
 
 /** The rows, without those whose side of a dialog has ended. */
-export async function returnable<R extends Returning>(hook: InspectorHook, rows: R[]): Promise<R[]> {
+export async function returnable<R extends Returning>(hook: BrokerHooks, rows: R[]): Promise<R[]> {
   const handles = [...new Set(rows.flatMap((row) => row.conversationHandle ?? []))];
   const own = await conversationsOf(hook, handles);
   const sources = handles.map((handle, index) => own[index]?.failedAt ?? handle);

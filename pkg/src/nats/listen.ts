@@ -9,7 +9,7 @@ import type { Outbox, Publication } from "./outbox.js";
 import { quietly } from "./reader.js";
 import { isFull, isOutOfStorage, isTooLarge, wordsFor, type Server } from "./server.js";
 import { decode, encode, idOf, isEarly, isForService } from "./wire.js";
-import type { Acknowledgement, Delivery, MessageEnvelope, Transport } from "../broker/types/transmission.js";
+import type { Acknowledgement, Delivery, MessageEnvelope, Transport } from "../broker/index.js";
 
 type Deliver = Parameters<NonNullable<Transport["listen"]>>[0];
 

@@ -1,6 +1,6 @@
 // Has a broker offer its messages again when the server may have lost them. Doing so at every start would copy the backlog into the stream.
 import type { Consumer } from "@nats-io/jetstream";
-import type { SendResult } from "../broker/types/transmission.js";
+import type { SendResult } from "../broker/index.js";
 import type { Queue } from "./names.js";
 import type { Server } from "./server.js";
 

@@ -5,7 +5,7 @@
  */
 import type { NatsConnection } from "@nats-io/nats-core";
 import { describe } from "../shared/check.js";
-import { checked } from "../broker/checked.js";
+import { checked, hooksOf, withHooks } from "../broker/add-on.js";
 import { invalid, type BrokerError } from "../shared/errors.js";
 import { denialReporter } from "./denials.js";
 import { asError, Desk } from "./listen.js";
@@ -15,9 +15,7 @@ import { Outbox } from "./outbox.js";
 import { readOn } from "./reader.js";
 import { sendAll } from "./send.js";
 import { CLOSED, Server } from "./server.js";
-import type { Transport } from "../broker/types/transmission.js";
-import { contextOf } from "../broker/hooks/attempts.js";
-import { RESUME, TAKES_EARLY } from "../broker/util/transport-hooks.js";
+import type { Transport } from "../broker/index.js";
 import { keepZone, outsideAngular } from "../shared/zones.js";
 
 /**
@@ -74,7 +72,7 @@ export function natsTransport(options: NatsOptions): Transport {
   const transport: Transport = {
     send: (envelopes, context) => outsideAngular(() => {
       // From then on the transport has time limits of its own, which allow for a slow link.
-      void server.link().then(() => contextOf(context)?.extend?.(Infinity), () => {});
+      void server.link().then(() => hooksOf(context).attempt?.extend?.(Infinity), () => {});
       return until(context.signal, sendAll(server, envelopes, context.signal, latest?.receipts()));
     }),
     /** Rejects when the connection is closed: nobody listens any more then. */
@@ -91,7 +89,7 @@ export function natsTransport(options: NatsOptions): Transport {
         connected: (serverId) => {
           losses.connected(serverId);
           // What has failed for lack of a connection need not wait for its back-off.
-          (context as { [RESUME]?: () => void })[RESUME]?.();
+          hooksOf(context).resume?.();
         },
         failed: denialReporter(stream, queues, report),
         cut: (silence) => report(new Error(`Nothing has come from the NATS server for ${silence / 1_000} s, so the transport connects again.`)),
@@ -105,7 +103,7 @@ export function natsTransport(options: NatsOptions): Transport {
       }, signal))));
     }),
   };
-  return Object.assign(transport, { [TAKES_EARLY]: true });
+  return withHooks(transport, { takesEarly: true });
 }
 
 /** The same, but not longer than somebody waits for it. */

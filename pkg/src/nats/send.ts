@@ -1,5 +1,5 @@
 // Publishes a broker's messages, as fast as the link carries them.
-import type { MessageEnvelope, SendResult } from "../broker/types/transmission.js";
+import type { MessageEnvelope, SendResult } from "../broker/index.js";
 import { aged } from "../shared/lifetime.js";
 import type { Receipts } from "./losses.js";
 import { isId } from "./names.js";

@@ -1,5 +1,5 @@
 // Envelopes as they are in the stream. They differ from the broker's only in what concerns early messages: see spec/wire.md.
-import type { Envelope, MessageEnvelope } from "../broker/types/transmission.js";
+import type { Envelope, MessageEnvelope } from "../broker/index.js";
 import { parseEnvelopes } from "../shared/parse-json.js";
 import { isId } from "./names.js";
 

@@ -12,9 +12,9 @@ import type { OfflineFetch, OfflineFetchOptions } from "./types/fetch.js";
 export { isQueued } from "./http/queued.js";
 export { SignInRequired } from "./http/sign-in.js";
 export type { OfflineFetch, OfflineFetchOptions } from "./types/fetch.js";
-export type { StoredRequest } from "./types/http.js";
-export type { Live } from "../broker/types/live.js";
-export type { PendingFilter, PendingMessage } from "../broker/types/pending.js";
+export type { StoredRequest } from "../shared/types/request.js";
+export type { Live } from "../broker/index.js";
+export type { PendingFilter, PendingMessage } from "../broker/index.js";
 
 // The classic script uses this function. The module entries have their own, in entries/fetch-*.ts.
 

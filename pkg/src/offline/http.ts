@@ -3,18 +3,19 @@
  *
  * @packageDocumentation
  */
-import { checked } from "../broker/checked.js";
+import { checked } from "../broker/add-on.js";
 import { envelopeTransport } from "./http/envelope.js";
 import { transportOptions } from "./http/options.js";
 import { plainTransport } from "./http/plain.js";
 import { toStoredRequest as storeRequest } from "../shared/request/to-stored-request.js";
 import type { HttpTransportOptions } from "./types/http.js";
-import type { Transport } from "../broker/types/transmission.js";
+import type { Transport } from "../broker/index.js";
 
 export { fetchBatch } from "./http/fetch-batch.js";
 export { replay } from "./http/replay.js";
 export { SignInRequired } from "./http/sign-in.js";
-export type { HttpOptions, HttpTransportOptions, ReplayOptions, ReplayResult, StoredRequest, Verdict } from "./types/http.js";
+export type { HttpOptions, HttpTransportOptions, ReplayOptions, ReplayResult, Verdict } from "./types/http.js";
+export type { StoredRequest } from "../shared/types/request.js";
 
 /**
  * A request as data, to be stored: `enqueue(queue, await toStoredRequest(request))`. It is the function of `pocket-broker/outbox`, which lists what it keeps.

@@ -5,17 +5,14 @@
  */
 import { describe, items, options as read, plain, text } from "../shared/check.js";
 import { invalid } from "../shared/errors.js";
-import { checked } from "../broker/checked.js";
-import { BATCHING, checkAcrossKeys, policy } from "../broker/features/activation-settings.js";
+import { BATCHING, checkAcrossKeys, checked, policy } from "../broker/add-on.js";
 import { openEngine } from "./fetch/engine/open.js";
-import { newWorkTag, SYNC_TAG, WORKER_ENGINE } from "../broker/util/fetch-hooks.js";
+import { newWorkTag, SYNC_TAG } from "./util/sync-tags.js";
 import { BackgroundSync, type SyncManager } from "./service-worker/register.js";
 import { SyncAttempts, type SyncEvent } from "./service-worker/sync.js";
-import type { Handler } from "../broker/types/activation.js";
-import type { Broker } from "../broker/types/broker.js";
-import type { Definitions } from "../broker/types/definitions.js";
-import type { RelaySource } from "../broker/types/outbox.js";
+import type { Broker, Definitions, Handler, RelaySource } from "../broker/index.js";
 import type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-worker.js";
+import { withOfflineHooks } from "./hooks.js";
 
 export type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-worker.js";
 
@@ -50,7 +47,7 @@ export function handleSync<D extends Definitions = any>(open: () => Promise<Brok
     for (const handler of given.queues?.values() ?? []) checkAcrossKeys(handler, given.acrossKeys);
     return given;
   });
-  Reflect.set(globalThis, WORKER_ENGINE, openEngine);
+  withOfflineHooks(globalThis, { openEngine });
   const attempts = new SyncAttempts(open, queues, draining, relay);
   const heard = (event: Event): void => {
     const sync = event as SyncEvent;

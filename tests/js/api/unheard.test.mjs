@@ -235,7 +235,7 @@ inPage("a listener that is removed by one failure does not silence the next of t
   const { broker, logged } = await (await import("/fixtures/console.mjs")).unheard(h, pb);
   const other = await pb.openBroker(broker.name);
   h.afterwards(() => other.close());
-  const { warn } = broker[Symbol.for("pocket-broker.sync")];
+  const { warn } = broker[Symbol.for("pocket-broker.hooks")].broker;
   const type = "critical-error";
   const controller = new AbortController();
   const remove = () => broker.removeEventListener(type, remove, true);
@@ -292,7 +292,7 @@ inPage("a listener silences failures that follow each other within microtasks", 
     storage: "memory",
   });
   const errors = h.collect(broker, "critical-error");
-  const { warn } = broker[Symbol.for("pocket-broker.sync")];
+  const { warn } = broker[Symbol.for("pocket-broker.hooks")].broker;
   for (let n = 0; n < 10; n += 1) {
     warn("relay", new Error("no"));
     await undefined;

@@ -220,10 +220,10 @@ check("a request that another tab hands over during its early attempt is not sen
   const early = await next();
   free();
   // The other tab's offer began before this tab withdrew its own.
-  const hook = broker[Symbol.for("pocket-broker.fetch")];
+  const hook = broker[Symbol.for("pocket-broker.hooks")].broker;
   const [{ body }] = offline.unsent.getSnapshot();
   const staged = { format: 1, messageId, stagedAt: Date.now(), queue: "requests", options: { key: null }, body };
-  await hook.relay((await hook.lastBatch()).revision, [{ key: 1, staged }]);
+  await hook.relayRequests((await hook.lastBatch()).revision, [{ key: 1, staged }]);
   await h.until(
     async () => (await broker.pending("requests").toArray())[0]?.state === "retrying",
     "the engine to leave the request",

@@ -63,7 +63,7 @@ test("an editor's copy reports a queued form after its receipt was dismissed", S
   await site.network.restore();
   await site.flush();
   await site.page.$eval("pocket-unsent", async ({ offline }) => {
-    const { receipts } = offline[Symbol.for("pocket-broker.forms")];
+    const { receipts } = offline[Symbol.for("pocket-broker.offline-hooks")].forms;
     await receipts.dismiss((await receipts.list()).map(({ id }) => id));
   });
   site.network.cut();

@@ -108,7 +108,7 @@ test("what only resembles a sign-out deletes nothing", async (t) => {
 test("after a sign-out, no page is left in a cache or in an outcome of 0.3.0", async (t) => {
   const site = await offlineSite(t, { markup: { "/edit": "Ann's diary" } });
   await site.page.$eval("pocket-unsent", async ({ offline }) => {
-    const hook = (await offline.broker())[Symbol.for("pocket-broker.fetch")];
+    const hook = (await offline.broker())[Symbol.for("pocket-broker.hooks")].broker;
     const record = () =>
       hook.recordOutcome("requests", { id: crypto.randomUUID(), key: null, result: { body: "Ann's outcome" } });
     await Promise.all(Array.from({ length: 300 }, record));

@@ -131,7 +131,7 @@ test("the warning that a page lacks a change", async (t) => {
 
   await t.test("offers a missed form in an empty panel, and shows what does not fit", async () => {
     await site.go("/notes/1");
-    await page.evaluate(`offline[Symbol.for("pocket-broker.missed-forms")] = async () => [{ id: "1", droppedFiles: [],
+    await page.evaluate(`offline[Symbol.for("pocket-broker.offline-hooks")].missedForms = async () => [{ id: "1", droppedFiles: [],
       request: { url: origin + "/save", method: "POST", headers: {} }, fields: [["text", "online"], ["extra", "row"]] }];
       void (${ELEMENT}.offline = offline)`);
     await warns(1);

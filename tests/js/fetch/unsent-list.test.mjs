@@ -55,7 +55,7 @@ test("an online form leaves no note, and a label has no hidden value and no pass
 test("of 500 receipts and four requests, three rows show, with the failed one among them", async (t) => {
   const site = await panelSite(t);
   await site.page.evaluate(`{
-    const FORMS = Symbol.for("pocket-broker.forms");
+    const HOOKS = Symbol.for("pocket-broker.offline-hooks");
     const request = { url: location.href, method: "POST", headers: {} };
     const rows = [0, 1, 2, 3].map((id) => ({ messageId: "m" + id, body: request, headers: {}, state: id < 3 ? "ready" : "failed" }));
     let all = Array.from({ length: 500 }, (_, id) => ({ id: "m" + id, request, fields: [], droppedFiles: [], said: "" }));
@@ -63,7 +63,7 @@ test("of 500 receipts and four requests, three rows show, with the failed one am
     const receipts = { list: async () => all, watch: (listener) => (changed = listener),
       async dismiss(ids) { all = all.filter(({ id }) => !ids.includes(id)); changed() } };
     ${ELEMENT}.offline = { unsent: { getSnapshot: () => rows, subscribe: (listener) => (listener(), () => {}) },
-      [FORMS]: { panel: offline[FORMS].panel, receipts } };
+      [HOOKS]: { forms: { panel: offline[HOOKS].forms.panel, receipts } } };
   }; 0`);
   await site.shows("behind,behind,refused");
   assert.equal(await site.page.evaluate(`${ELEMENT}.shadowRoot.querySelectorAll("li").length`), 4);

@@ -3,6 +3,7 @@ import { BrokerError } from "../../shared/errors.js";
 import { tagOf } from "../../shared/tag.js";
 import { notCloneable } from "./uncloneable.js";
 import { pathOf, places, root } from "../../shared/body/walk.js";
+import { bytesOf } from "../../shared/bytes.js";
 
 /** How a body was packed. */
 export const AS_IS = 0;
@@ -46,15 +47,6 @@ export async function checkFiles(clone: unknown, name: string): Promise<void> {
     const blob = value as Blob;
     if (tagOf(blob) === "File" || tagOf(blob) === "Blob") await read(blob.size > 1 ? blob.slice(0, 1) : blob, blob, clone, name);
   }
-}
-
-/** jsdom's Blob can be read only by a FileReader. */
-export function bytesOf(blob: Blob): Promise<ArrayBuffer> {
-  return blob.arrayBuffer?.() ?? new Promise((resolve, reject): void => {
-    const reader = new FileReader();
-    reader.onloadend = (): void => (reader.error ? reject(reader.error) : resolve(reader.result as ArrayBuffer));
-    reader.readAsArrayBuffer(blob);
-  });
 }
 
 export function isFile(blob: Blob): blob is File {

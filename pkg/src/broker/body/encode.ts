@@ -5,7 +5,7 @@ import { describe, member, oneOf, plain } from "../../shared/check.js";
 import { DEEPEST } from "../../shared/body/snapshot.js";
 import { tagOf } from "../../shared/tag.js";
 import { BrokerError, invalid, reading } from "../../shared/errors.js";
-import { bytesOf } from "./blobs.js";
+import { bytesOf } from "../../shared/bytes.js";
 import { cloneBody } from "./clone.js";
 import { jsonProblem } from "../../shared/body/json.js";
 import type { EncodedBody } from "../types/messages.js";

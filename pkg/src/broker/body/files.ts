@@ -1,6 +1,6 @@
 // In Chromium, a Blob only refers to the files that it was made of, and so does the database of a private window. The user may change or
 // delete them, so a body gets copies.
-import { inOneBuffer } from "../../shared/one-buffer.js";
+import { inOneBuffer } from "../../shared/bytes.js";
 import { tagOf } from "../../shared/tag.js";
 import { checkFiles, isFile, replaceAll } from "./blobs.js";
 import { places, root } from "../../shared/body/walk.js";

@@ -1,7 +1,6 @@
 import { errorKind } from "../../shared/retry-later.js";
-import type { Core } from "./core.js";
 import { counting, reportUnlessHeard, type Source } from "./failure-events.js";
-import type { Particulars, WatchHook } from "../util/watch-hook.js";
+import type { Particulars } from "../hooks/hooks.js";
 import type { Notice, RawThrown } from "../wasm/raw.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { Message } from "../types/messages.js";
@@ -11,14 +10,7 @@ const ON_HOLD = "It is on hold, and the later messages of its key or conversatio
 const STUCK = "was refused, so the run is stuck until you call `retry` or `abandon`";
 
 /** By the detail of a `changed` event. */
-const particulars: WeakMap<object, Particulars> = /* @__PURE__ */ new WeakMap();
-
-export function watchHook(core: Core): WatchHook {
-  return {
-    particulars: (detail) => particulars.get(detail),
-    rest: (cost, isOutdated) => (core.closed === undefined ? core.raw.rest(cost, isOutdated) : undefined),
-  };
-}
+export const particulars: WeakMap<object, Particulars> = /* @__PURE__ */ new WeakMap();
 
 /** Sends a commit's events. Listeners never run inside of a call of the wasm side. */
 export function announce(target: Source, notice: Notice): void {

@@ -1,4 +1,4 @@
-import { ATTEMPT, type AttemptContext } from "../hooks/attempts.js";
+import type { AttemptContext } from "../hooks/attempts.js";
 import { refuseClone } from "./conversation.js";
 import { DelayedCalls } from "./delayed.js";
 import type { Transaction, Views } from "../types/broker.js";
@@ -9,6 +9,8 @@ import type { PendingFilter } from "../types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "../types/verbs.js";
 import { VERBS, type VerbCalls } from "./verbs.js";
 import { VIEWS, type ViewCalls } from "./views.js";
+import { HOOKS } from "../../shared/symbols.js";
+import type { Hooks } from "../hooks/hooks.js";
 
 /** What the facade needs of its unit of work. */
 interface Unit {
@@ -85,7 +87,7 @@ export class TransactionFacade implements Transaction {
   get [VIEWS](): ViewCalls { return this.#views; }
 
   /** For `replay`. */
-  get [ATTEMPT](): AttemptContext | undefined { return this.#unit.attempt; }
+  get [HOOKS](): Hooks { return { attempt: this.#unit.attempt }; }
 
   get [Symbol.toStringTag](): string { return "Transaction"; }
 }

@@ -1,13 +1,13 @@
 // Whose a stored request is that names no user: it belongs to the last user that the broker had seen when it was enqueued.
 // A message's time can't tell, because a delay or a relay sets it anew. So a change of user notes the ids of the pending requests.
 import type { Views } from "../types/broker.js";
-import type { StoredRequest } from "../../offline/types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { type AskUser, destinationOf, NOWHERE, type Presume } from "../hooks/attempts.js";
 import { safely, shown } from "../../shared/errors.js";
 import { completion, resultOf } from "../../shared/indexed-db.js";
 import { openDatabase } from "../../shared/opening.js";
 import { type StagingObserver, stagingObservers } from "../util/staged.js";
-import { usersDatabase } from "../util/users-database.js";
+import { usersDatabase } from "../../shared/databases.js";
 
 /** The name of the object store, and the key of its one record. */
 const STORE = "users";

@@ -1,8 +1,8 @@
 // What `activate` and `drain` are given beside the handler.
-import { senderOf } from "../hooks/attempts.js";
 import { abortSignal, flag, LONGEST_TIMER, milliseconds, oneOf, options, positiveMilliseconds, whole } from "../../shared/check.js";
 import { invalid } from "../../shared/errors.js";
 import type { RawRecoverability } from "../wasm/raw.js";
+import { replayOf } from "../hooks/hooks.js";
 
 const FINALLY = ["error-queue", "retry-forever", "rollback", "hold"] as const;
 
@@ -41,7 +41,7 @@ export const BATCHING = { top: (value: unknown, name: string): number => whole(v
 
 /** Refuses `acrossKeys` if the handler is `replay`. */
 export function checkAcrossKeys(handler: unknown, acrossKeys: boolean | undefined): void {
-  if (acrossKeys && senderOf(handler) !== undefined) {
+  if (acrossKeys && replayOf(handler) !== undefined) {
     throw invalid("acrossKeys", "can't be used with `replay`, which sends one request for each message. Write a handler that sends the whole batch, or raise `maxReaders`");
   }
 }
@@ -57,5 +57,5 @@ export function activationSettings(given: unknown, handler: unknown): Settings {
     signal: abortSignal,
   });
   checkAcrossKeys(handler, acrossKeys);
-  return { maxReaders, top: senderOf(handler) === undefined ? top : 1, acrossKeys, handlerTimeout, policy: recoverability, signal };
+  return { maxReaders, top: replayOf(handler) === undefined ? top : 1, acrossKeys, handlerTimeout, policy: recoverability, signal };
 }

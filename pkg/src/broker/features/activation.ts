@@ -3,7 +3,7 @@ import { unlisten } from "../../shared/abort.js";
 import { activationSettings, type Settings } from "./activation-settings.js";
 import { bindMembers } from "../util/bind.js";
 import { text } from "../../shared/check.js";
-import { asyncDispose } from "../util/dispose.js";
+import { asyncDispose } from "../../shared/symbols.js";
 import { closedError, openRaw, rethrowOf, type Core } from "../client/core.js";
 import { reading } from "../../shared/errors.js";
 import { doneOf } from "../../shared/unheard.js";

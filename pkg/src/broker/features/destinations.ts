@@ -1,6 +1,6 @@
 // Where a waiting message will probably be sent. The option `request` of `replay` may change the URL, so only an attempt can tell.
 import type { Attempt } from "../client/attempt.js";
-import type { StoredRequest } from "../../offline/types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import type { Message } from "../types/messages.js";
 import { destinationOf, NOWHERE } from "../hooks/attempts.js";
 import { safely } from "../../shared/errors.js";

@@ -1,5 +1,5 @@
 // What an application gives to `activate`, and what it throws there.
-import { askUserOf, SENDER, senderOf, type AskUser, type HandlerFailure, type HandlerResult } from "../hooks/attempts.js";
+import type { AskUser, HandlerFailure, HandlerResult } from "../hooks/attempts.js";
 import { AUTOMATIC_END, endsRequest } from "../hooks/automatic-end.js";
 import type { Attempt } from "../client/attempt.js";
 import { guarded } from "../client/message-array.js";
@@ -19,6 +19,8 @@ import type { Handler } from "../types/activation.js";
 import type { Transaction } from "../types/broker.js";
 import type { Instant } from "../types/verbs.js";
 import { SystemMessage, type Message } from "../types/messages.js";
+import { HOOKS } from "../../shared/symbols.js";
+import { replayOf } from "../hooks/hooks.js";
 
 /**
  * Thrown by a handler: this attempt is the last, and `recoverability.finally` follows at once. By default the message is put on hold if it has a
@@ -86,20 +88,20 @@ export interface Work {
 
 export function workOf(handler: unknown): Work {
   const handle = functionOf(handler);
-  const sender = senderOf(handler);
+  const replay = replayOf(handler);
   const run: Work["run"] = async (messages, tx, context, results) => {
-    if (sender === undefined) {
+    if (replay === undefined) {
       await handle(messages, tx, results, context.verdicts);
       if (context.openBatches > 0) throw new UnrecoverableError("The handler returned before `fetchBatch` had its answer. Await that call.");
       return { kind: "done" };
     }
     const keep = results?.expect(messages);
     const [message] = messages as [Message];
-    const result = await sender(message, tx, context);
+    const result = await replay.send(message, tx, context);
     keep?.(results?.replayed.values().next().value);
     return result;
   };
-  return { isReplay: sender !== undefined, askUser: askUserOf(handler), run };
+  return { isReplay: replay !== undefined, askUser: replay?.askUser, run };
 }
 
 /** Calls a function of the application's, and gives `keep` what it resolves with. */
@@ -111,7 +113,7 @@ async function call<M>(handle: (given: M, tx: Transaction) => unknown, given: M,
 
 /** `() => replay()` would remove requests without sending them. */
 function refuseUncalled(result: unknown): void {
-  if (typeof result === "function" && safely(() => Object.hasOwn(result, SENDER))) {
+  if (typeof result === "function" && safely(() => Object.hasOwn(result, HOOKS))) {
     throw new UnrecoverableError("The handler returned `replay()` without calling it, so nothing was sent. Pass `replay()` itself as the handler, not `() => replay()`.");
   }
 }

@@ -8,8 +8,11 @@ import { BrokerError, invalid, reading } from "../../shared/errors.js";
 import { sleep } from "../../shared/waiting.js";
 import { outsideAngular } from "../../shared/zones.js";
 import type { Token } from "../wasm/raw.js";
-import { notInFetchEntry } from "./fetch-hook.js";
+import { resultOf } from "../../shared/indexed-db.js";
+import { openExisting } from "../../shared/open-existing.js";
 import { POLL, type Waiter, waitFor } from "./wait-for.js";
+import { fetchDatabase } from "../../shared/databases.js";
+import type { EarlyOutcome } from "../hooks/hooks.js";
 
 /** So many calls are all woken by each change. For more, the watcher reads the newest outcomes and wakes only their calls. */
 const FEW = 4;
@@ -139,5 +142,23 @@ export class OutcomeWaits {
       for (const call of calls) if (ids?.has(call.messageId) ?? true) call.wake?.();
       if (ids !== undefined) await sleep(PACE, over.signal);
     }
+  }
+}
+
+/** Those of the ids for which the database of the offline fetch has neither a request nor an outcome. */
+async function notInFetchEntry(broker: string, queue: string, ids: string[]): Promise<string[]> {
+  const database = queue === "requests" ? await openExisting(fetchDatabase(broker)) : undefined;
+  if (database === undefined) return ids;
+  try {
+    const transaction = database.transaction(["requests", "done"]);
+    const requests = transaction.objectStore("requests").index("id");
+    const counts = Promise.all(ids.map((id) => resultOf(requests.count(id))));
+    const [found, done] = await Promise.all([
+      counts,
+      resultOf<EarlyOutcome[]>(transaction.objectStore("done").getAll()),
+    ]);
+    return ids.filter((id, index) => found[index] === 0 && !done.some((outcome) => outcome.id === id));
+  } finally {
+    database.close();
   }
 }

@@ -4,7 +4,7 @@ import type { Relay, RelaySource } from "../types/outbox.js";
 import { unlessAborted } from "../../shared/abort.js";
 import { bindMembers } from "../util/bind.js";
 import { options, text } from "../../shared/check.js";
-import { asyncDispose } from "../util/dispose.js";
+import { asyncDispose } from "../../shared/symbols.js";
 import { BrokerError, invalid, isBrokerError } from "../../shared/errors.js";
 import { OUTBOX_STORE, outboxDatabase } from "../util/staged.js";
 import { doneOf } from "../../shared/unheard.js";

@@ -1,11 +1,11 @@
 // Routes: where messages for far services go, as the wasm side calls it, in plain values; and what comes from there.
-import { ATTEMPT, type FailureHeaders } from "../hooks/attempts.js";
+import type { FailureHeaders } from "../hooks/attempts.js";
 import { Attempt } from "../client/attempt.js";
 import { release } from "../wasm/release.js";
 import { takeIncoming } from "../client/bodies.js";
 import { unpack } from "../body/blobs.js";
 import { describe, duration, items, options, text, whole } from "../../shared/check.js";
-import { asyncDispose } from "../util/dispose.js";
+import { asyncDispose, HOOKS } from "../../shared/symbols.js";
 import { isCodecError } from "../body/codec.js";
 import { openRaw, reasonOf, type Core } from "../client/core.js";
 import { encodeBody } from "../body/encode.js";
@@ -15,11 +15,10 @@ import type { RawEnvelope, RawReply, RawSendResult, RawTransport } from "../wasm
 import { withCauses } from "../../shared/causes.js";
 import { throwIfFailed } from "../../shared/failed-response.js";
 import { isOffline } from "../../shared/retry-later.js";
-import { RESUME, TAKES_EARLY } from "../util/transport-hooks.js";
-import type {} from "../types/disposable.js";
 import type { Delivery, MessageEnvelope, Route, SendResult, Transport } from "../types/transmission.js";
 import { validate } from "../client/validation.js";
 import { keepZone } from "../../shared/zones.js";
+import { hooksOf, withHooks } from "../hooks/hooks.js";
 
 /** Messages per call, unless the route says another number. */
 const BATCH = 50;
@@ -144,7 +143,7 @@ export class Routes {
     void (async () => {
       await undefined;
       try {
-        if (!controller.signal.aborted) await transport.listen?.(deliver, { services, instanceId: core.raw.instanceId, signal: controller.signal, offerAgain, ...{ [RESUME]: () => resume(core) } });
+        if (!controller.signal.aborted) await transport.listen?.(deliver, withHooks({ services, instanceId: core.raw.instanceId, signal: controller.signal, offerAgain }, { resume: () => resume(core) }));
       } catch (error) {
         if (controller.signal.aborted || core.closed !== undefined) return;
         const { name = "Error", message, code } = shown(error);
@@ -213,7 +212,7 @@ function rawTransport(transport: Transport, core: Core, backoffs: RawBackoffs): 
   return {
     send: call,
     sendEarly: (raws, history, signal) => call(raws.map((raw) => ({ ...raw, early: true })), history, signal),
-    takesEarly: () => TAKES_EARLY in transport,
+    takesEarly: () => HOOKS in transport && hooksOf(transport).takesEarly === true,
     isSlow: () => isOffline() || probeIn() !== undefined,
     backOff: () => probeIn() ?? 0,
     needsMoreTime: () => [...running].some(({ deadline }) => deadline > performance.now()),
@@ -233,7 +232,7 @@ async function send(transport: Transport, core: Core, raws: readonly RawEnvelope
       break;
     }
   }
-  const results = envelopes.length === 0 ? [] : await transport.send(envelopes, { signal, ...{ [ATTEMPT]: attempt } });
+  const results = envelopes.length === 0 ? [] : await transport.send(envelopes, withHooks({ signal }, { attempt }));
   throwIfFailed(results);
   if (!Array.isArray(results)) throw new TypeError(`The transport must resolve with an array of results, not ${describe(results)}`);
   const read: RawSendResult[] = [];

@@ -7,7 +7,7 @@ import type { Rows } from "../types/messages.js";
 import type { PendingMessage, Progress } from "../types/pending.js";
 import { trackedRead } from "../util/direct-reads.js";
 import { safely } from "../../shared/errors.js";
-import type { Particulars } from "../util/watch-hook.js";
+import type { Particulars } from "../hooks/hooks.js";
 
 export type Changed = BrokerEvents["changed"];
 type Topic = Exclude<keyof Changed, "queues"> | "failures" | "everything";

@@ -4,7 +4,6 @@ import { directReads } from "../util/direct-reads.js";
 import { invalid, isBrokerError, reading, safely } from "../../shared/errors.js";
 import { waitsForChange } from "../../shared/listener.js";
 import { report } from "../../shared/unheard.js";
-import { REREAD, WATCH, type Reread, type WatchHook } from "../util/watch-hook.js";
 import { keepZone, outsideAngular } from "../../shared/zones.js";
 import type { Broker, Views } from "../types/broker.js";
 import type { Definitions } from "../types/definitions.js";
@@ -12,6 +11,8 @@ import type { Live } from "../types/live.js";
 import { Answers, remembering } from "./watch-answers.js";
 import { warnOfUnread } from "./watch-hint.js";
 import { Footprint, tracked, type Changed, type Reported } from "./watch-views.js";
+import { HOOKS } from "../../shared/symbols.js";
+import { type BrokerHooks, type Hooks, hooksOf } from "../hooks/hooks.js";
 
 /** How often a running message, a held group or a failing custom store is checked, in milliseconds. No notification says that a tab has died or a store is back. */
 const RECHECK = 3_000;
@@ -59,7 +60,7 @@ class Watch<T> implements Live<T> {
   readonly #broker: Broker;
   readonly #read: (views: Views) => Promise<T>;
   readonly #heard: Heard;
-  readonly #hook: WatchHook | undefined;
+  readonly #hook: BrokerHooks | undefined;
   readonly #subscribers = new Set<{ listener: () => void; schedule: (task: () => void) => void }>();
   #footprint = new Footprint();
   /** Those of the last read. */
@@ -76,12 +77,12 @@ class Watch<T> implements Live<T> {
   #isChecked = false;
   /** Running `for await` loops, which get a failure thrown. */
   #loops = 0;
-  /** Set while a `Reread` waits for its read to begin. */
-  #isSame: Parameters<Reread>[0] | undefined;
+  /** Set while `reread` waits for its read to begin. */
+  #isSame: Parameters<NonNullable<Hooks["reread"]>>[0] | undefined;
 
   constructor(broker: Broker, read: (views: Views) => Promise<T>) {
     this.#broker = broker;
-    this.#hook = (broker as { [WATCH]?: WatchHook })[WATCH];
+    this.#hook = hooksOf(broker).broker;
     this.#read = keepZone(read);
     this.#heard = heardOf.get(broker) ?? outsideAngular(() => listenTo(broker));
     bindMembers(this);
@@ -113,7 +114,7 @@ class Watch<T> implements Live<T> {
     };
   };
 
-  readonly [REREAD]: Reread = async (isSame) => {
+  readonly [HOOKS]: Hooks = { reread: async (isSame) => {
     await this.#reading;
     const before = this.#snapshot;
     if (this.#subscribers.size === 0 || this.#heard.isClosed) return true;
@@ -121,7 +122,7 @@ class Watch<T> implements Live<T> {
     this.#catchUp();
     await this.#reading;
     return this.#snapshot === before;
-  };
+  } };
 
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
     this.#loops += 1;

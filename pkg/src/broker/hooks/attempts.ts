@@ -1,6 +1,6 @@
 // The values that pass between an activation or a route and the HTTP entry, which is bundled apart.
 import type { Transaction } from "../types/broker.js";
-import type { StoredRequest } from "../../offline/types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import type { Message } from "../types/messages.js";
 import type { Reason } from "../types/pending.js";
 
@@ -126,27 +126,8 @@ export interface AttemptContext {
 /** `replay` as an activation calls it: for one message, and with a result instead of an exception. */
 export type Sender = (message: Message, tx: Transaction, context: AttemptContext) => Promise<HandlerResult>;
 
-/** The key of the `Sender` on the handler that `replay` returns. */
-export const SENDER: unique symbol = Symbol.for("pocket-broker.sender");
-
-export function senderOf(handler: unknown): Sender | undefined {
-  return typeof handler === "function" ? (handler as { [SENDER]?: Sender })[SENDER] : undefined;
-}
-
 /** Resolves with the user whose JWT the option `headers` gives for a request now. */
 export type AskUser = (request: StoredRequest) => Promise<string | undefined>;
-
-/** The key of `AskUser` on the handler that `replay` returns. */
-export const ASK_USER: unique symbol = Symbol.for("pocket-broker.ask-user");
-
-export const askUserOf = (handler: unknown): AskUser | undefined => (handler as { [ASK_USER]?: AskUser })[ASK_USER];
-
-/** The key of the context on a transaction and on the argument of `Transport.send`. Code that wraps `replay` or a transport passes on only those. */
-export const ATTEMPT: unique symbol = Symbol.for("pocket-broker.attempt-context");
-
-export function contextOf(holder: object): AttemptContext | undefined {
-  return (holder as { [ATTEMPT]?: AttemptContext })[ATTEMPT];
-}
 
 /** The destination of a handler that names none: all of its messages. */
 export const EVERYWHERE = "";

@@ -1,4 +1,4 @@
-// How the package and a test clock find each other: by a symbol, since they are bundled apart.
+// What a broker and a test clock pass each other.
 
 /** What a test clock wants of a broker. */
 export interface Watched {
@@ -24,14 +24,4 @@ export interface ClockHook {
   /** For the time limit of an attempt: the clock goes on to it if the attempt gets no further. */
   limit(ms: number, signal: AbortSignal): Promise<void>;
   watch(broker: Watched): void;
-}
-
-const HOOK = Symbol.for("pocket-broker.clock");
-
-export function hookOf(clock: object): ClockHook | undefined {
-  return (clock as { [HOOK]?: ClockHook })[HOOK];
-}
-
-export function withHook<C extends object>(clock: C, hook: ClockHook): C {
-  return Object.defineProperty(clock, HOOK, { value: hook });
 }

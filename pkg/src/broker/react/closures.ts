@@ -1,8 +1,9 @@
 // An inline function is a new one at each render, whether or not its props have changed. These tell whether it still asks for the same.
 import type { Broker, OpenOptions, Views } from "../types/broker.js";
 import { safely } from "../../shared/errors.js";
-import { spying } from "../hooks/opening-spy.js";
 import { tagOf } from "../../shared/tag.js";
+import { HOOKS } from "../../shared/symbols.js";
+import { type Hooks, withHooks } from "../hooks/hooks.js";
 
 export type Open = () => Promise<Broker>;
 export type Read<T> = (views: Views) => Promise<T>;
@@ -101,4 +102,14 @@ function partsOf(value: object, tag: string): ArrayLike<unknown> {
   if (tag === "Array" || tag === "Map" || tag === "Set") return [...(value as Iterable<unknown>)];
   if (tag === "Date") return [Number(value)];
   return tag === "Object" ? Object.entries(value) : [String(value)];
+}
+
+/** Calls `work`, and tells the spy of each `openBroker` that comes before it returns. */
+function spying<T>(spy: NonNullable<Hooks["spy"]>, work: () => T): T {
+  withHooks(globalThis, { spy });
+  try {
+    return work();
+  } finally {
+    Reflect.deleteProperty(globalThis, HOOKS);
+  }
 }

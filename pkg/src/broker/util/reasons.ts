@@ -1,9 +1,5 @@
-// The `Reason` of a failure that was thrown or stored. Words count only for a stored failure that has no reason.
+// The `Reason` of a stored failure. Words count only for one that has no reason.
 import type { Reason } from "../types/pending.js";
-import { safely } from "../../shared/errors.js";
-
-/** The key of the reason on an error of the package's. Entries that are bundled apart share it. */
-const REASON: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.reason");
 
 /** What the engine stores if a handler gives no reason: `Reason::ERROR`. It tells such a record from an older one. */
 const UNSTATED: string = "error";
@@ -21,22 +17,6 @@ const RELEASED: [Reason["kind"], RegExp][] = [
 
 /** So many characters show that one of those sentences quotes an answer. */
 const QUOTED = 50;
-
-/** Gives an error the reason that is stored if it ends an attempt. */
-export const withReason = (kind: Reason["kind"], error: Error): Error => Object.assign(error, { [REASON]: kind });
-
-/** A RetryLater, which the engine knows by its name. Its class would bring the main entry into the others. */
-export const notYet = (kind: Reason["kind"], why: string, after?: number): Error =>
-  withReason(kind, Object.assign(new Error(`Not sent yet: ${why}.`), { name: "RetryLater", after }));
-
-/** For what has kept a request from being sent, such as an error of `headers`. */
-export function thrownReason(error: unknown): Reason {
-  const kind = safely(() => (error as { [REASON]?: Reason["kind"] })[REASON]);
-  return { kind: kind ?? "thrown" };
-}
-
-/** Whether an error says that its request may have been applied, and must not be repeated. */
-export const isUnsure = (error: unknown): boolean => thrownReason(error).kind === "unsure";
 
 /** The fields of a row that waits without having failed. */
 export const waiting = (lastError: string): { lastError: string; reason: Reason } => ({

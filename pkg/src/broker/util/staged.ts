@@ -1,5 +1,6 @@
 // What the entry `pocket-broker/outbox` and the relay agree on. All of it is covered by the storage promise.
 import { uuid } from "../../shared/uuid.js";
+import { STAGING_OBSERVERS, STAGING_TIME } from "../../shared/symbols.js";
 
 // A relay leaves a record of a format that it does not know in its store. Only a record with `after` has format 2, so that older relays take all others.
 /** The format of a cancel. */
@@ -57,20 +58,21 @@ export interface StagedValue {
 
 /** Epoch milliseconds. The fraction orders the records and cancels of one millisecond in this context. It is kept in a global, because the entries are bundled apart. */
 function stagingTime(step = 0): number {
-  const [shared, name, now] = [globalThis as Record<symbol, number>, Symbol.for(CHANNEL), Date.now()];
-  const last = shared[name] as number;
-  shared[name] = (Math.floor(last) === now ? last : now) + step;
-  return shared[name];
+  const shared = globalThis as { [STAGING_TIME]?: number };
+  const now = Date.now();
+  const last = shared[STAGING_TIME] as number;
+  shared[STAGING_TIME] = (Math.floor(last) === now ? last : now) + step;
+  return shared[STAGING_TIME];
 }
 
 /** `broker`: the record is for the store of `openOutbox`. A record that Rust stages is not passed. */
 export type StagingObserver = (messageId: string, broker?: string, staged?: Staged) => void;
 
-/** What each call of `stage` in this context tells at once. `src/outbox/wakes.rs` uses the same global. */
+/** What each call of `stage` in this context tells at once. */
 export function stagingObservers(): Set<StagingObserver> {
-  const [shared, name] = [globalThis as Record<symbol, Set<StagingObserver>>, Symbol.for("pocket-broker:relays")];
-  shared[name] ??= new Set();
-  return shared[name];
+  const shared = globalThis as { [STAGING_OBSERVERS]?: Set<StagingObserver> };
+  shared[STAGING_OBSERVERS] ??= new Set();
+  return shared[STAGING_OBSERVERS];
 }
 
 /** The time of a cancel: later than that of every record so far, and not later than that of the next. */

@@ -1,6 +1,6 @@
 // The lower side: the one class that the wasm exports, and what crosses the boundary. Times are epoch milliseconds.
 // The fields come from generated.ts. checks.ts compares it with the types that are written by hand.
-import type { Offer } from "../util/fetch-hooks.js";
+import type { Offer } from "../hooks/hooks.js";
 import type { Staged, StagedValue } from "../util/staged.js";
 import type { Reason } from "../types/pending.js";
 import type { BrokerError } from "../../shared/errors.js";
@@ -15,7 +15,6 @@ import type * as Rust from "./generated.js";
 export type {
   Assessment as RawAssessment, BeginDialog as RawBeginDialog, ConversationInfo as RawConversation, DelayedFilter as RawDelayedFilter, Dependency as RawDependency,
   EndOptions as RawEnd, Endpoint as RawEndpoint, EndpointFilter as RawEndpointFilter, PendingFilter as RawOutcomeFilter,
-  InspectedConversation as RawInspected,
   PriorityRule as RawPriority, RawHistory, RawObstacles, RawReport, RawTransmissionRow, RawWhen, ReceiveOptions as RawReceive,
   ServiceChange as RawServiceChange, ServiceOptions as RawService, Thrown as RawThrown, Validation as RawValidation,
 } from "./generated.js";

@@ -1,8 +1,6 @@
 // Finds the endpoints of a timeline, open or archived. Their messages are read later, page by page.
-import type { ArchiveRow } from "../../broker/body/messages.js";
-import type { InspectorHook } from "../../broker/features/inspector-hook.js";
+import type { ArchiveRow, BrokerHooks, InspectedConversation } from "../../broker/add-on.js";
 import { type Broker, type GroupId, type Handle, SystemMessage } from "../../broker/index.js";
-import type { RawInspected } from "../../broker/wasm/raw.js";
 import type { Subject } from "../context.js";
 import { type Conversation, conversationsOf, isOpen, listConversations } from "../conversations.js";
 import type { FailureIndex } from "../failures.js";
@@ -72,7 +70,7 @@ function hasStart(first: ArchiveRow[], wantsSent: boolean): boolean | undefined 
 export class OutlineReader {
   readonly #broker: Broker;
   readonly #monitor: Monitor;
-  readonly #hook: InspectorHook;
+  readonly #hook: BrokerHooks;
   readonly #subject: Subject;
   /** A conversation is found by its handle at once, but by its id only with a scan. */
   #handle: string | undefined;
@@ -123,7 +121,7 @@ export class OutlineReader {
     return { conversations: open ? [open] : [], archived, handles, groups, error: rows.find(isError) };
   }
 
-  async #find(given: string): Promise<RawInspected | null | undefined> {
+  async #find(given: string): Promise<InspectedConversation | null | undefined> {
     const [found] = await this.#hook.conversations([this.#handle ?? given]);
     if (isOpen(found) || this.#handle !== undefined) return found;
     this.#handle = (await this.#broker.conversations({ conversationId: given }).first())?.conversationHandle;
@@ -133,7 +131,7 @@ export class OutlineReader {
   /**
    * The first and the last rows of each archived endpoint, which include any Error.
    */
-  async #archivedRows(found: RawInspected | null | undefined, given: string): Promise<ArchiveRow[]> {
+  async #archivedRows(found: InspectedConversation | null | undefined, given: string): Promise<ArchiveRow[]> {
     const first = (filter: Parameters<Broker["archive"]>[0]): Promise<ArchiveRow | undefined> =>
       this.#broker.archive(filter).first();
     let one = await first({ conversationId: found?.sides[0]?.endpoint.conversationId ?? given });

@@ -1,5 +1,5 @@
 // Reads the steps of a timeline from the queues, the archive, the transmission queue, the error queue and the delayed store.
-import type { ArchiveRow } from "../../broker/body/messages.js";
+import type { ArchiveRow } from "../../broker/add-on.js";
 import type { Broker, Handle } from "../../broker/index.js";
 import { type Conversation, isOver, servicesOf } from "../conversations.js";
 import { compare, merged } from "./merge.js";

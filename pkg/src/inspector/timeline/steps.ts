@@ -1,5 +1,5 @@
 // The rows of a timeline, made from the rows of the broker's views.
-import type { ArchiveRow } from "../../broker/body/messages.js";
+import type { ArchiveRow } from "../../broker/add-on.js";
 import {
   type DelayedMessage,
   type Message,

@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import type { ArchiveRow } from "../../broker/body/messages.js";
+import type { ArchiveRow } from "../../broker/add-on.js";
 import type { Broker } from "../../broker/index.js";
 import { whyDropped, type Dropped } from "../causes.js";
 import { useInspection } from "../context.js";

@@ -1,7 +1,7 @@
 // dist/fetch-vite.js: like fetch-lazy.ts, but it leaves no `import.meta` in the build, for the reason in vite.ts.
 import type { OfflineFetch } from "../types/fetch.js";
 import wasm from "../wasm/pocket_broker_bg.wasm?url";
-import { assetUrl } from "../../broker/entries/asset-url.js";
+import { assetUrl } from "../../shared/asset-url.js";
 import { create, lazyEngine } from "./fetch-core.js";
 import spare from "./fetch-spare.js?url";
 

@@ -1,7 +1,7 @@
 // One call whose request is stored: it waits for its turn, makes the direct attempt, then removes or queues the request.
 import { KEY_HEADER } from "../http/key.js";
 import { markedQueued, queuedResponse } from "../http/queued.js";
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { BrokerError } from "../../shared/errors.js";
 import { report } from "../../shared/unheard.js";
 import { type Attempted, attempt, type Outgoing, responseOf, UNSENT } from "./attempt.js";

@@ -1,6 +1,6 @@
 // A call as a stored request. Reading a body back from a Request takes about as long as a commit, which a closing page does not have.
 import { LARGE, withBodyOf, withBytes, withoutBody } from "../../shared/request/to-stored-request.js";
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { safely } from "../../shared/errors.js";
 import { tagOf } from "../../shared/tag.js";
 import { pageUrl } from "./match.js";

@@ -14,7 +14,7 @@ import { peek } from "../http/peek.js";
 import { MAX_BODY_BYTES } from "../http/result.js";
 import { fromStoredResponse, toStoredResponse } from "../http/stored-answer.js";
 import { askedBy, decide, decideForeign } from "../http/verdict.js";
-import type { Fail } from "../../broker/hooks/attempts.js";
+import type { Fail } from "../../broker/add-on.js";
 import { within } from "../../shared/waiting.js";
 import type { Attempted } from "./attempt.js";
 import { GRACE, timeLeft } from "./leases.js";

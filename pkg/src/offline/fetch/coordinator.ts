@@ -4,7 +4,7 @@ import { unlessAborted } from "../../shared/abort.js";
 import { coalesced } from "../../shared/coalesce.js";
 import { safely, shown } from "../../shared/errors.js";
 import { persistSilently } from "../../shared/eviction.js";
-import { newWorkTag, SYNC_TAG } from "../../broker/util/fetch-hooks.js";
+import { newWorkTag, SYNC_TAG } from "../util/sync-tags.js";
 import { sleep } from "../../shared/waiting.js";
 import { outsideAngular } from "../../shared/zones.js";
 import { VERSION } from "../util/version.js";

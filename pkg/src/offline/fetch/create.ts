@@ -1,11 +1,9 @@
 // The object that `createOfflineFetch` returns.
 import { isMarked } from "../http/own-attempts.js";
-import type { Broker } from "../../broker/types/broker.js";
+import type { Broker, PendingFilter } from "../../broker/index.js";
 import type { OfflineFetch } from "../types/fetch.js";
-import type { PendingFilter } from "../../broker/types/pending.js";
-import { ENGINE_ERROR } from "../util/engine-problem.js";
 import { BrokerError } from "../../shared/errors.js";
-import { FORMS, type FormsHook } from "../util/forms-hook.js";
+import type { FormsHook } from "../util/forms-hook.js";
 import { check, checkOptions, MILLISECONDS, NAME } from "../../shared/rules.js";
 import { sleep } from "../../shared/waiting.js";
 import { outsideAngular } from "../../shared/zones.js";
@@ -17,6 +15,7 @@ import { matchingRequest } from "./match.js";
 import { awaitsEngine, isFailed, isLeased, isRelayed, isSelected, type Listed } from "./record.js";
 import { retry } from "./retry.js";
 import { readFilter, readSettings, type Settings } from "./settings.js";
+import { offlineHooksOf, withOfflineHooks } from "../hooks.js";
 
 const FLUSH_TIMEOUT = 10_000;
 
@@ -29,7 +28,8 @@ export function create(name: string, given: unknown, open: OpenEngine): OfflineF
   check(name, "name", NAME);
   const known = instances.get(name);
   const globalFetch = known?.host.settings.globalFetch ?? replaced.get(globalThis.fetch) ?? globalThis.fetch;
-  const settings = readSettings(name, given, globalFetch);
+  const read = readSettings(given, globalFetch);
+  const settings = offlineHooksOf(given).adapter?.forFetch(read, name) ?? read;
   if (!("indexedDB" in globalThis || "document" in globalThis)) return onServer(settings);
   if (known !== undefined) {
     known.host.settings = settings;
@@ -38,7 +38,14 @@ export function create(name: string, given: unknown, open: OpenEngine): OfflineF
   }
   const closing = new AbortController();
   const host = outsideAngular(() => new Coordinator(name, settings, closing.signal, open));
-  const api = apiOf(host, closing);
+  const api = withOfflineHooks(apiOf(host, closing), {
+    get forms(): FormsHook | undefined {
+      return host.settings.forms;
+    },
+    get engineError(): unknown {
+      return host.loader.error;
+    },
+  });
   instances.set(name, { api, host });
   closing.signal.addEventListener("abort", (): void => {
     instances.delete(name);
@@ -47,10 +54,7 @@ export function create(name: string, given: unknown, open: OpenEngine): OfflineF
   return api;
 }
 
-function apiOf(
-  host: Coordinator,
-  closing: AbortController,
-): OfflineFetch & { [FORMS]: unknown; [ENGINE_ERROR]: unknown } {
+function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
   const { store, loader, closed } = host;
   const intake = new Intake(host);
   const whileOpen = async <T>(work: () => Promise<T>): Promise<T> => {
@@ -71,12 +75,6 @@ function apiOf(
         if (request === undefined) resolve((isAttempt ? globalFetch : plainFetch)(...call));
         else outsideAngular(() => intake.write(request, call, resolve)).catch(reject);
       }),
-    get [FORMS](): FormsHook | undefined {
-      return host.settings.forms;
-    },
-    get [ENGINE_ERROR](): unknown {
-      return loader.error;
-    },
     unsent: host.unsent.live,
     retry: (given): Promise<number> =>
       whileOpen(async (): Promise<number> => {

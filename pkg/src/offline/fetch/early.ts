@@ -2,8 +2,7 @@
 // After that, it sends only those for which the engine has no room.
 import { MOST_AT_ONCE } from "../http/gates.js";
 import { timeLimit } from "../http/settings.js";
-import { SIGNED_OUT } from "../util/forms-hook.js";
-import { notYet } from "../../broker/util/reasons.js";
+import { notYet, SIGNED_OUT } from "../util/failures.js";
 import { uuid } from "../../shared/uuid.js";
 import { doubled } from "../../shared/waiting.js";
 import { attempt, type Outgoing } from "./attempt.js";

@@ -1,7 +1,6 @@
 // What the entry and its engine know of each other. The engine is bundled apart, and loads only when a request needs it.
-import type { Broker } from "../../broker/types/broker.js";
-import type { StoredRequest } from "../types/http.js";
-import type { PendingFilter, PendingMessage } from "../../broker/types/pending.js";
+import type { Broker, PendingFilter, PendingMessage } from "../../broker/index.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import type { Listed, RequestRecord } from "./record.js";
 import type { Settings } from "./settings.js";
 import type { RequestStore } from "./store.js";

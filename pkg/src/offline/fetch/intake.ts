@@ -5,7 +5,7 @@ import { isAnnounced, isServiceWorker, mayBeAnnounced } from "../http/own-attemp
 import { hasPassword, showsPassword } from "../../shared/request/passwords.js";
 import { initOf } from "../http/send.js";
 import { timeLimit } from "../http/settings.js";
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { unlessAborted } from "../../shared/abort.js";
 import { invalid, isBrokerError } from "../../shared/errors.js";
 import { resultOf } from "../../shared/indexed-db.js";

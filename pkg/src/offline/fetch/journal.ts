@@ -1,7 +1,7 @@
 // Browsers drop some or all IndexedDB commits of a page that is being left. Its last requests go to localStorage, which is synchronous,
 // and the next page moves them into the database. The storage promise covers these items.
 import { encodeBytes } from "../../shared/base64.js";
-import { journalPrefix } from "../../broker/util/fetch-hooks.js";
+import { journalPrefix } from "../../shared/databases.js";
 import { itemsWith, removeItem, withStorage } from "../../shared/local-storage.js";
 import { isText } from "../../shared/rules.js";
 import type { NewRecord } from "./record.js";

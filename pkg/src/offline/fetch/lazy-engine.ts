@@ -1,10 +1,10 @@
 // Downloads the engine's script when it is first needed, which is usually when the network is down.
 import { isServiceWorker } from "../http/own-attempts.js";
 import { BrokerError } from "../../shared/errors.js";
-import { WORKER_ENGINE } from "../../broker/util/fetch-hooks.js";
 import { VERSION } from "../util/version.js";
 import { within } from "../../shared/waiting.js";
 import type { Engine, OpenEngine } from "./host.js";
+import { offlineHooksOf } from "../hooks.js";
 
 /** Milliseconds after which another download may begin. `import()` shows no progress, so a late result is still used. */
 const STALLED = 30_000;
@@ -41,7 +41,7 @@ export function lazyEngine(files: EngineFiles): OpenEngine {
     open ??= openEngine;
   };
   return async (host): Promise<Engine> => {
-    open ??= Reflect.get(globalThis, WORKER_ENGINE);
+    open ??= offlineHooksOf(globalThis).openEngine;
     const cause: unknown = open ? undefined : await within(STALLED, download()).catch((error: unknown) => error);
     if (open) return open(host, host.settings.wasm ?? files.wasm());
     const text = isServiceWorker()

@@ -1,7 +1,7 @@
 // Which leases have ended. That needs no write, so a request is taken over even when the storage is full.
 import { unlessAborted } from "../../shared/abort.js";
 import { sleep } from "../../shared/waiting.js";
-import { LEASE_MS } from "../../broker/wasm/generated.js";
+import { LEASE_MS } from "../../broker/add-on.js";
 import type { Lease, RequestRecord } from "./record.js";
 
 /** A lease outlasts its attempt by so many milliseconds, for the commits before and after it. */

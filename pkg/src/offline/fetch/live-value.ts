@@ -1,5 +1,5 @@
 // A `Live` whose value is set from outside. `watch` needs a broker, and so the engine.
-import type { Live } from "../../broker/types/live.js";
+import type { Live } from "../../broker/index.js";
 import { waitsForChange } from "../../shared/listener.js";
 import { check, FUNCTION } from "../../shared/rules.js";
 import { keepZone } from "../../shared/zones.js";

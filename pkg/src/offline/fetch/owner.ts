@@ -1,7 +1,7 @@
 // Whose a write is. It is stored without waiting for the answer, because the option `headers` may be slow or may hang.
 import { ownerOf } from "../http/authorize.js";
 import { credentialsIn, subjectOf, taggedUser } from "../../shared/request/credentials.js";
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { sleep } from "../../shared/waiting.js";
 import type { Write } from "./call.js";
 import type { Host } from "./host.js";

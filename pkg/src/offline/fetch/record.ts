@@ -1,8 +1,8 @@
 // What is stored about a request, from the call until the engine has finished it. The storage promise covers it.
 import { retryAfter } from "../http/answer.js";
 import type { StoredAnswer, StoredResponse } from "../http/stored-answer.js";
-import type { StoredRequest } from "../types/http.js";
-import type { PendingFilter, Reason } from "../../broker/types/pending.js";
+import type { StoredRequest } from "../../shared/types/request.js";
+import type { PendingFilter, Reason } from "../../broker/index.js";
 
 /** A body of so many bytes gets commits of its own, because there may be no room for it. */
 export const LARGE_BODY = 8_192;

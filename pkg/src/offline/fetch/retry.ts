@@ -1,5 +1,5 @@
 // `offline.retry`. It waits for the engine only if it selects a request that no early attempt can send.
-import type { PendingFilter } from "../../broker/types/pending.js";
+import type { PendingFilter } from "../../broker/index.js";
 import type { Coordinator } from "./coordinator.js";
 import type { Host } from "./host.js";
 import { isFailed, isRelayed, isSelected, type Listed, type RequestRecord, retried } from "./record.js";

@@ -1,10 +1,10 @@
 // The arguments of the entry, and what its options say about a call.
 import { ORIGINS, type ReplayAdapter, type ReplaySettings, requestSettings, toHeaders } from "../http/settings.js";
 import type { OfflineFetchOptions } from "../types/fetch.js";
-import type { PendingFilter } from "../../broker/types/pending.js";
+import type { PendingFilter } from "../../broker/index.js";
 import { invalid, safely, withName } from "../../shared/errors.js";
 import { isNetworkError } from "../../shared/network-error.js";
-import { FORMS, type FormsHook } from "../util/forms-hook.js";
+import type { FormsHook } from "../util/forms-hook.js";
 import {
   asText,
   check,
@@ -104,7 +104,7 @@ export function failureText(cause: unknown): string {
   return isNetworkError(cause) ? "The request got no answer" : withName(cause);
 }
 
-export function readSettings(name: string, given: unknown, globalFetch: typeof fetch): Settings {
+export function readSettings(given: unknown, globalFetch: typeof fetch): Settings {
   const read: Partial<OfflineFetchOptions> = checkOptions(given, OPTIONS);
   const match = check(read.match, "match", MATCH) as OfflineFetchOptions["match"];
   const { wait = WAIT, fetch: send = globalFetch } = read;
@@ -112,7 +112,7 @@ export function readSettings(name: string, given: unknown, globalFetch: typeof f
   const isUnpatched = send === Reflect.get(globalThis, "CapacitorWebFetch");
   const ofRequest = requestSettings(read);
   const ownFetch = passThrough(read.fetch, globalFetch);
-  const settings: Settings = {
+  return {
     ...read,
     ...ofRequest,
     timeout: read.timeout ?? Math.max(ofRequest.timeout, wait),
@@ -126,7 +126,6 @@ export function readSettings(name: string, given: unknown, globalFetch: typeof f
     hasHeaders: "headers" in read,
     origins: [...((read.origins ?? []) as string[]), ...originsOf(match)],
   };
-  return (given as { [FORMS]?: FormsAdapter })[FORMS]?.forFetch(settings, name) ?? settings;
 }
 
 export function keyOf({ key }: Settings, request: Request): string | null {

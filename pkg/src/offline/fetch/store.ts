@@ -1,8 +1,8 @@
 // The stored requests of all tabs. Every change to them goes through this class, which tells the cache.
 import { isServiceWorker } from "../http/own-attempts.js";
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { BrokerError } from "../../shared/errors.js";
-import { fetchDatabase } from "../../broker/util/fetch-hooks.js";
+import { fetchDatabase } from "../../shared/databases.js";
 import { resultOf } from "../../shared/indexed-db.js";
 import { RecordCache } from "./cache.js";
 import { commit, Database, entryOf, marksOf, queuedMark, recordWith, type Stores } from "./database.js";

@@ -1,6 +1,6 @@
 // `unsent`: the engine's pending messages, followed by the requests that it does not have yet.
-import type { StoredRequest } from "../types/http.js";
-import type { Live } from "../../broker/types/live.js";
+import type { StoredRequest } from "../../shared/types/request.js";
+import type { Live } from "../../broker/index.js";
 import type { Row } from "./host.js";
 import { liveValue, type SetValue } from "./live-value.js";
 import { isBacklog, isFailed, isRelayed, type Listed, type RequestRecord } from "./record.js";

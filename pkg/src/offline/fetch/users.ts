@@ -1,6 +1,6 @@
 // The last user that this storage has seen. A write whose user is unknown belongs to that one.
 // Each origin has its own, because two servers may know one person by two ids.
-import type { Presume } from "../../broker/hooks/attempts.js";
+import type { Presume } from "../../broker/add-on.js";
 import { safely } from "../../shared/errors.js";
 import { resultOf } from "../../shared/indexed-db.js";
 import type { RecordCache } from "./cache.js";

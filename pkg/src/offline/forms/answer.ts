@@ -1,9 +1,9 @@
 // Whether a form is refused, unsure or sent. Each result keeps the input. Without one, the table in http/verdict.ts holds.
 import { isForbidden } from "../http/answer.js";
 import { type Decision, headerRedirectOf, isChallenge, isJsonCall, isProof, wantsOnlyJson } from "../http/verdict.js";
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { safely } from "../../shared/errors.js";
-import { SIGNED_OUT } from "../util/forms-hook.js";
+import { SIGNED_OUT } from "../util/failures.js";
 import { isDownload } from "./content.js";
 import { isForm, typeOf } from "./fields.js";
 import type { Html } from "./html.js";

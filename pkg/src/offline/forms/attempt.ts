@@ -3,9 +3,8 @@ import { KEY_HEADER } from "../http/key.js";
 import { isCrossOrigin } from "../http/target.js";
 import { fetchSettingsOf } from "../../shared/request/to-stored-request.js";
 import { type Decision, headerRedirectOf, type Ruling } from "../http/verdict.js";
-import type { StoredRequest } from "../types/http.js";
-import type { Message } from "../../broker/types/messages.js";
-import { DECISION } from "../util/forms-hook.js";
+import type { StoredRequest } from "../../shared/types/request.js";
+import type { Message } from "../../broker/index.js";
 import { within } from "../../shared/waiting.js";
 import { decideForm, unsure } from "./answer.js";
 import type { Html } from "./html.js";
@@ -19,6 +18,7 @@ import { isForLaravel, submissionOf } from "./submission.js";
 import { renewTokens } from "./tokens.js";
 import { load, unrecoverable, type Visit, visit } from "./visit.js";
 import { newMessages, quote, wordsIn, wordsOfPage } from "./words.js";
+import { withOfflineHooks } from "../hooks.js";
 
 export interface Attempt {
   readonly site: Site;
@@ -100,7 +100,7 @@ export async function judge(
   if (run && result.verdict === "done") continueRun(site, run, newest);
   // The page would stay on disk after its user has signed out.
   const isPrivate = reply.html && (site.user ?? site.signIn) !== undefined;
-  Reflect.set(response, DECISION, { ...result, isPrivate });
+  withOfflineHooks(response, { ruling: { ...result, isPrivate } as Ruling });
   return result.verdict;
 }
 

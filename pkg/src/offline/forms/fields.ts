@@ -1,6 +1,6 @@
 // What a stored form holds, and which page it was on.
 import { endsOf } from "../http/multipart.js";
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { safely } from "../../shared/errors.js";
 
 /** In a multipart body, `range` has the offsets of the value. */

@@ -6,12 +6,12 @@
  * @packageDocumentation
  */
 import type { FormHandling, FormsOptions } from "../types/forms.js";
-import { FORMS } from "../util/forms-hook.js";
 import { attemptOf, judge, prepare } from "./attempt.js";
 import { announceQueued } from "./notes.js";
 import { answerQueued, followWithTurbo } from "./queued.js";
 import { adapterFor } from "./settings.js";
 import { readSite } from "./site.js";
+import { withOfflineHooks } from "../hooks.js";
 
 export { pageUser } from "./page-user.js";
 export type { FormHandling, FormsOptions } from "../types/forms.js";
@@ -89,5 +89,5 @@ export function forms(options?: FormsOptions): FormHandling {
     request: (request, message) => prepare(attemptOf(message, { site }), request, message),
     onResponse: (response, message, { signal }) => judge(attemptOf(message, { site }), response, message, signal),
   };
-  return Object.assign(handling, { [FORMS]: adapterFor(site) });
+  return withOfflineHooks(handling, { adapter: adapterFor(site) });
 }

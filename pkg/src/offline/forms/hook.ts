@@ -3,10 +3,9 @@ import type { Settings } from "../fetch/settings.js";
 import { copyOf, withFields } from "../http/answer.js";
 import { isServiceWorker } from "../http/own-attempts.js";
 import { markedQueued, QUEUED_HEADER } from "../http/queued.js";
-import type { StoredRequest } from "../types/http.js";
-import { broadcast } from "../util/broadcast.js";
-import { type FormCall, type Write, type Receipts, SAVED_FORMS, SUBMITTED } from "../util/forms-hook.js";
-import type { PanelHook } from "../util/panel-hook.js";
+import type { StoredRequest } from "../../shared/types/request.js";
+import { broadcast } from "../../shared/broadcast.js";
+import { type FormCall, type FormsHook, type Receipts, SAVED_FORMS, type Write } from "../util/forms-hook.js";
 import { sleep } from "../../shared/waiting.js";
 import { decideForm } from "./answer.js";
 import { bytesToRead, isDownload } from "./content.js";
@@ -22,8 +21,9 @@ import { isSamePath, submissionOf } from "./submission.js";
 import { renewTokens } from "./tokens.js";
 import { visit } from "./visit.js";
 import { notePostedPage, visitedPage } from "./worker-notes.js";
+import { offlineHooksOf } from "../hooks.js";
 
-export function hookFor(site: Site, queue: string, settings: Settings, receipts: Receipts): PanelHook {
+export function hookFor(site: Site, queue: string, settings: Settings, receipts: Receipts): FormsHook {
   const isSaved = async (request: StoredRequest, response: Response): Promise<boolean> =>
     (await decideForm(await readReply(response), { site, sent: await submissionOf(request) }))?.verdict === "done";
   const announce = async (request: StoredRequest, response: Response): Promise<void> => {
@@ -31,7 +31,7 @@ export function hookFor(site: Site, queue: string, settings: Settings, receipts:
     broadcast(SAVED_FORMS, [request.url, (await fieldsOf(request)).filter(([name]) => !isSecret(name))]);
   };
   const begin = ({ id, request, init: given }: Write, over: AbortSignal): FormCall => {
-    const { client, isStale, endOfWait } = given[SUBMITTED] ?? {};
+    const { client, isStale, endOfWait } = offlineHooksOf(given).submitted ?? {};
     const requeue = async (queued: Response): Promise<Response> => {
       const first = queued.headers.get(QUEUED_HEADER) ?? "";
       return markedQueued((await settings.queuedResponse?.(request, first)) ?? queued, first);

@@ -4,7 +4,7 @@ import { KEY_HEADER } from "../http/key.js";
 import { isServiceWorker, mayBeIntercepted } from "../http/own-attempts.js";
 import { withBodyOf, withoutBody } from "../../shared/request/to-stored-request.js";
 import type { Decision } from "../http/verdict.js";
-import { isUnsure } from "../../broker/util/reasons.js";
+import { isUnsure } from "../util/failures.js";
 import { within } from "../../shared/waiting.js";
 import { decideForm } from "./answer.js";
 import { keepQuote, quotesOf } from "./quotes.js";

@@ -1,6 +1,6 @@
 // Takes a note of each form at its submit. Only that of a queued form is stored, so an online form leaves nothing on disk.
-import { broadcast } from "../util/broadcast.js";
-import type { Note } from "../util/panel-hook.js";
+import { broadcast } from "../../shared/broadcast.js";
+import type { Note } from "../util/forms-hook.js";
 import { readMap, writeMap } from "../util/stored-map.js";
 import { controlsOf, isProse, onNewElements } from "./controls.js";
 import { collapsed } from "./html.js";

@@ -1,9 +1,10 @@
 // Gives `<pocket-unsent>` the receipts and the notes of its user.
-import { FORMS, MISSED_FORMS, notesPrefix, type Receipt } from "../util/forms-hook.js";
-import type { Entry, Note, OpenPanel } from "../util/panel-hook.js";
+import { notesPrefix } from "../../shared/databases.js";
+import type { Entry, Note, OpenPanel, Receipt } from "../util/forms-hook.js";
 import { readMap, writeMap } from "../util/stored-map.js";
 import { pageOf, typeOf } from "./fields.js";
 import { keepNote, MOST_NOTES, takeNotes } from "./notes.js";
+import { offlineHooksOf } from "../hooks.js";
 
 /** Milliseconds for which a note may be ahead of the list. */
 const LAG = 60_000;
@@ -14,7 +15,7 @@ export function panelFor(queue: string, user = ""): OpenPanel {
   const key = notesPrefix(queue) + user;
   takeNotes(key);
   return (offline, onChange, signal) => {
-    const receipts = offline[FORMS]?.receipts;
+    const receipts = offlineHooksOf(offline).forms?.receipts;
     let reading: Promise<Entry[]> | undefined;
     let lastUnsent: string[] | undefined;
     const wereUnsent = new Set<string>();
@@ -37,7 +38,7 @@ export function panelFor(queue: string, user = ""): OpenPanel {
       lastUnsent = ids;
       reading ??= entriesOf(receipts?.list());
       const sent = (await reading).filter((entry) => !ids.includes(idOf(entry)));
-      const missed = await entriesOf(offline[MISSED_FORMS]?.());
+      const missed = await entriesOf(offlineHooksOf(offline).missedForms?.());
       const here = location.href.replace(/#.*/, "");
       const mayLack = ({ row }: Entry): boolean =>
         wereUnsent.has(row.messageId) && pageOf(row.body) === here && row.reason?.kind !== "refused";

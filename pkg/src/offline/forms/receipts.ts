@@ -1,8 +1,9 @@
 // No rule can know that a form was saved, so its input and the server's words are kept until its user dismisses them or signs out.
-import type { StoredRequest } from "../types/http.js";
-import { broadcast } from "../util/broadcast.js";
+import type { StoredRequest } from "../../shared/types/request.js";
+import { broadcast } from "../../shared/broadcast.js";
 import { BrokerError } from "../../shared/errors.js";
-import { type Receipt, type Receipts, receiptDatabase } from "../util/forms-hook.js";
+import type { Receipt, Receipts } from "../util/forms-hook.js";
+import { receiptDatabase } from "../../shared/databases.js";
 import { completion, resultOf } from "../../shared/indexed-db.js";
 import { openExisting } from "../../shared/open-existing.js";
 import { openDatabase } from "../../shared/opening.js";

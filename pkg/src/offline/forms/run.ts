@@ -1,5 +1,5 @@
 // A run of forms from one page shares a visit, as long as each answer shows that another visit would give nothing new.
-import type { Message } from "../../broker/types/messages.js";
+import type { Message } from "../../broker/index.js";
 import type { Html } from "./html.js";
 import type { Site } from "./site.js";
 import { formIn, type Submission } from "./submission.js";

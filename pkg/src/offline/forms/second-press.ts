@@ -2,7 +2,7 @@
 import { KEY_HEADER } from "../http/key.js";
 import { isQueued } from "../http/queued.js";
 import { LARGE } from "../../shared/request/to-stored-request.js";
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import type { Press } from "../util/forms-hook.js";
 import { fieldsOf, isForm, isToken } from "./fields.js";
 

@@ -1,6 +1,6 @@
 // A form that is given up and sent again may be saved twice, so it is given up only if the link has failed under it.
 import { TIMEOUT, timeToUpload } from "../http/settings.js";
-import { withReason } from "../../broker/util/reasons.js";
+import { withReason } from "../util/failures.js";
 import { sleep } from "../../shared/waiting.js";
 import { isAnswering } from "./probe.js";
 import { mayRepeat, type Site } from "./site.js";

@@ -1,7 +1,7 @@
 // A submitted form, and how to recognise it in a page.
 import { isForbidden } from "../http/answer.js";
-import type { StoredRequest } from "../types/http.js";
-import type { Reason } from "../../broker/types/pending.js";
+import type { StoredRequest } from "../../shared/types/request.js";
+import type { Reason } from "../../broker/index.js";
 import { safely } from "../../shared/errors.js";
 import { type Field, fieldsOf, isToken, pageOf } from "./fields.js";
 import { type Control, collapsed, type Html } from "./html.js";

@@ -1,5 +1,5 @@
 // What a service worker has seen and a page needs to know. Without a note, a form is handled as it is without a worker.
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { pageOf } from "./fields.js";
 
 /** Texts in a cache. Each name is a URL's path, so it begins with a slash. */

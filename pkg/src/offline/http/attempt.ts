@@ -11,12 +11,11 @@
 //
 // While `Retry-After` pauses one origin, requests to other origins are sent in queue order, regardless of priority. The option `request`
 // may still be called during the pause, because it can change a request's origin.
-import type { Reason } from "../../broker/types/pending.js";
-import type { AttemptContext, AttemptResult, Evidence, Past, Retry } from "../../broker/hooks/attempts.js";
+import type { Reason } from "../../broker/index.js";
+import type { AttemptContext, AttemptResult, Evidence, Past, Retry } from "../../broker/add-on.js";
 import { describe } from "../../shared/check.js";
 import { safely } from "../../shared/errors.js";
-import { DECISION } from "../util/forms-hook.js";
-import { isUnsure, thrownReason } from "../../broker/util/reasons.js";
+import { isUnsure, thrownReason } from "../util/failures.js";
 import { copyOf, drain, named, pauseOf, retryAfter, type Arrived } from "./answer.js";
 import { type Exchange, mayBeBlocked, unlessBlocked, watchLeaving } from "./blocked.js";
 import { fetchWithin, limited, textOf, TimedOut, tookLonger, uploadOf } from "./call.js";
@@ -28,6 +27,7 @@ import { targetOf, type Call } from "./target.js";
 import { inTurn, mayHaveSharedLink, uploadTimedOutBefore, type Upload } from "./uploads.js";
 import { askedBy, decide, decideForeign, effectOf, headerRedirectOf, type Asked, type Ruling } from "./verdict.js";
 import { errorKind, isOffline, waitOf } from "../../shared/retry-later.js";
+import { offlineHooksOf } from "../hooks.js";
 
 /** An upload that is about to get the link to itself waits so many milliseconds, however long its back-off has become. */
 const RETRY_ALONE = 1_000;
@@ -222,7 +222,7 @@ async function ask<T>({ onResponse, call }: Job<T>, arrived: Arrived, asked: Ask
   const place = headerRedirectOf(response, targetOf(call).url);
   const copy = copyOf(response, asked.isRedirected || place !== undefined, place);
   const verdict = await onResponse(copy);
-  const detailed: Ruling | undefined = Reflect.get(copy, DECISION);
+  const detailed = offlineHooksOf(copy).ruling;
   if (detailed?.verdict === verdict) return detailed;
   if (verdict === undefined || verdict === null) return undefined;
   if (verdict === "done") return { verdict };

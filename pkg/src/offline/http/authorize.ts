@@ -1,8 +1,7 @@
 // Decides whether a stored request may go with the credentials that the option `headers` has given.
-import type { StoredRequest } from "../types/http.js";
-import type { Presume } from "../../broker/hooks/attempts.js";
-import { SIGNED_OUT } from "../util/forms-hook.js";
-import { notYet } from "../../broker/util/reasons.js";
+import type { StoredRequest } from "../../shared/types/request.js";
+import type { Presume } from "../../broker/add-on.js";
+import { notYet, SIGNED_OUT } from "../util/failures.js";
 import { report } from "../../shared/unheard.js";
 import { credentialsIn, subjectOf, taggedUser } from "../../shared/request/credentials.js";
 import { KEY_HEADER } from "./key.js";

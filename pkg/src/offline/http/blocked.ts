@@ -1,8 +1,8 @@
 // A browser reports an answer that it blocks, such as a redirect to a site without CORS, as a network error.
 // The request would then be applied again at every retry, so a repeat that fails finds out which of the two it is.
-import type { Reason } from "../../broker/types/pending.js";
+import type { Reason } from "../../broker/index.js";
 import { safely } from "../../shared/errors.js";
-import { withReason } from "../../broker/util/reasons.js";
+import { withReason } from "../util/failures.js";
 import { isOffline } from "../../shared/retry-later.js";
 import { within } from "../../shared/waiting.js";
 import { Unanswered } from "./send.js";

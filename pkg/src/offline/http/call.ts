@@ -11,7 +11,7 @@ import { LARGE } from "../../shared/request/to-stored-request.js";
 import { sendByXhr } from "./xhr.js";
 import { isOffline } from "../../shared/retry-later.js";
 import { outsideAngular } from "../../shared/zones.js";
-import type { Progress } from "../../broker/types/pending.js";
+import type { Progress } from "../../broker/index.js";
 
 /** So many bytes may wait in the buffers of the operating system, after the browser has reported them as sent. */
 const BUFFERED = 4_000_000;

@@ -1,7 +1,14 @@
 // What becomes of a request that is not done. `pocket-broker/fetch` imports this, so it must not import the main entry.
-import type { Reason } from "../../broker/types/pending.js";
-import type { AttemptContext, Evidence, Fail, FailureHeaders, Past, Retry } from "../../broker/hooks/attempts.js";
-import { failureKind } from "../../broker/util/reasons.js";
+import type { Reason } from "../../broker/index.js";
+import {
+  type AttemptContext,
+  type Evidence,
+  type Fail,
+  type FailureHeaders,
+  failureKind,
+  type Past,
+  type Retry,
+} from "../../broker/add-on.js";
 import { isOffline } from "../../shared/retry-later.js";
 import { type Arrived, isForbidden, pauseOf, readRefusal, retryAfter } from "./answer.js";
 import { type Asked, type Decision, effectOf, redirectNote } from "./verdict.js";

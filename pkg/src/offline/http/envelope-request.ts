@@ -1,6 +1,6 @@
 // One request of the envelope protocol: what fits into it, and what its answer means.
-import type { Envelope } from "../../broker/types/transmission.js";
-import type { AttemptContext, AttemptResult, Past } from "../../broker/hooks/attempts.js";
+import type { Envelope } from "../../broker/index.js";
+import type { AttemptContext, AttemptResult, Past } from "../../broker/add-on.js";
 import { safely } from "../../shared/errors.js";
 import { aged } from "../../shared/lifetime.js";
 import { parseEnvelopes } from "../../shared/parse-json.js";

@@ -1,12 +1,12 @@
 // Envelopes as they are, to an endpoint that speaks the wire protocol: it answers with acknowledgements, and with envelopes for this broker.
-import { contextOf, type AttemptContext, type AttemptResult } from "../../broker/hooks/attempts.js";
+import { type AttemptContext, type AttemptResult, hooksOf } from "../../broker/add-on.js";
 import { aged } from "../../shared/lifetime.js";
 import { doubled } from "../../shared/waiting.js";
 import { standaloneContext } from "./attempt.js";
 import { EnvelopeRequests, type Answer, type Post } from "./envelope-request.js";
 import type { TransportSettings } from "./options.js";
 import { following, liftCallLimit, notDone } from "./send-results.js";
-import type { Acknowledgement, Delivery, Envelope, MessageEnvelope, SendResult, Transport } from "../../broker/types/transmission.js";
+import type { Acknowledgement, Delivery, Envelope, MessageEnvelope, SendResult, Transport } from "../../broker/index.js";
 
 /** Envelopes that are kept to be handed in again, or to be sent back. A server gives again what was not acknowledged. */
 const MOST = 1_000;
@@ -24,7 +24,7 @@ export function envelopeTransport(settings: TransportSettings): Transport {
   const link = new Link(settings);
   const standalone = standaloneContext();
   return {
-    send: (envelopes, context) => link.send(envelopes, contextOf(context) ?? standalone, context.signal),
+    send: (envelopes, context) => link.send(envelopes, hooksOf(context).attempt ?? standalone, context.signal),
     listen: (deliver, { signal }) => link.listen({ deliver, signal }),
   };
 }

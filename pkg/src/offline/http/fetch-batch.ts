@@ -1,9 +1,7 @@
 // One request for a whole batch. Its items have ids, so repeating it is safe, and every doubt ends in a retry.
-import { checked } from "../../broker/checked.js";
-import { RetryLater, UnrecoverableError } from "../../broker/index.js";
-import type { Transaction } from "../../broker/types/broker.js";
+import { type AttemptContext, type AttemptResult, checked, hooksOf, type Past } from "../../broker/add-on.js";
+import { RetryLater, type Transaction, UnrecoverableError } from "../../broker/index.js";
 import type { HttpOptions } from "../types/http.js";
-import { type AttemptContext, type AttemptResult, contextOf, type Past } from "../../broker/hooks/attempts.js";
 import { invalid } from "../../shared/errors.js";
 import { isOffline } from "../../shared/retry-later.js";
 import { tagOf } from "../../shared/tag.js";
@@ -73,7 +71,7 @@ export async function fetchBatch(
 }
 
 function readContext(tx: Transaction): Required<AttemptContext> {
-  const context = contextOf(Object(tx));
+  const context = hooksOf(tx).attempt;
   if (context?.runBatch === undefined) throw invalid("tx", "must be the transaction that the handler got");
   return context as Required<AttemptContext>;
 }

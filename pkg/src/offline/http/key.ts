@@ -1,5 +1,5 @@
 // The Idempotency-Key header.
-import type { FailureHeaders } from "../../broker/hooks/attempts.js";
+import type { FailureHeaders } from "../../broker/add-on.js";
 import { uuid } from "../../shared/uuid.js";
 import type { RequestSettings } from "./settings.js";
 

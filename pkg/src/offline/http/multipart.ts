@@ -1,5 +1,5 @@
 // A browser picks a new boundary each time it encodes a FormData. A server that compares a repeated request with the first would see another body.
-import { inOneBuffer } from "../../shared/one-buffer.js";
+import { inOneBuffer } from "../../shared/bytes.js";
 
 const CR = 13;
 /** The first line of a multipart body: a boundary has at most 70 characters. */

@@ -1,12 +1,12 @@
 // The options of the HTTP entry, read once.
 import { describe, flag, oneOf, options, positiveMilliseconds, whole } from "../../shared/check.js";
-import { checked } from "../../broker/checked.js";
+import { checked } from "../../broker/add-on.js";
 import { invalid, shown } from "../../shared/errors.js";
-import { FORMS } from "../util/forms-hook.js";
 import { check } from "../../shared/rules.js";
 import { tagOf } from "../../shared/tag.js";
-import { ORIGINS, replaySettings, requestSettings, toHeaders, type ReplayAdapter, type ReplaySettings, type RequestSettings } from "./settings.js";
+import { ORIGINS, replaySettings, type ReplaySettings, requestSettings, type RequestSettings, toHeaders } from "./settings.js";
 import type { HttpOptions, HttpTransportOptions, ReplayOptions } from "../types/http.js";
+import { offlineHooksOf } from "../hooks.js";
 
 const PROTOCOLS = ["plain", "envelope"] as const;
 const ON_REFUSED = ["hold", "error-queue", "end"] as const;
@@ -46,14 +46,14 @@ export function transportOptions(given: HttpTransportOptions): TransportSettings
 export function replayOptions(given: ReplayOptions | undefined): ReplaySettings {
   return checked(() => {
     if (Array.isArray(given)) throw invalid("options", "must be an object, not an array. To use the handler, pass `replay()` to `activate`, not `replay`");
+    const { adapter } = offlineHooksOf(given);
     const read = options(given, "options", {
       ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>>,
       maxServerFailures: (value: unknown, argument: string) => (value === Infinity ? value : whole(value, argument, 1)), progress: flag,
       origins: (value: unknown, argument: string) => check(value, argument, ORIGINS) as string[],
       // `forms` returns these too. Here no caller waits for an answer.
-      ...(FORMS in Object(given) && { queuedResponse: readFunction, keepAborted: flag }) as object,
+      ...(adapter && { queuedResponse: readFunction, keepAborted: flag }) as object,
     });
-    const adapter: ReplayAdapter | undefined = Object(given)[FORMS];
     return adapter?.forReplay(replaySettings(read)) ?? replaySettings(read);
   });
 }

@@ -4,9 +4,8 @@ import { safely } from "../../shared/errors.js";
 import { KEY_HEADER } from "./key.js";
 import type { RequestSettings } from "./settings.js";
 import { type Call, targetOf, withoutHash } from "./target.js";
+import { OWN_ATTEMPT } from "../../shared/symbols.js";
 
-/** Marks the `init` of an attempt. It is also the global of `Running`, because the senders are bundled apart. */
-const OWN = /* @__PURE__ */ Symbol.for("pocket-broker.own-attempt");
 /** So many bytes of a body tell it from others of its size. */
 const HASHED = 65_536;
 
@@ -18,9 +17,9 @@ interface Running {
 }
 
 function running(): Running {
-  const scope = globalThis as { [OWN]?: Running };
-  scope[OWN] ??= { isCalling: false, calls: new Set() };
-  return scope[OWN];
+  const scope = globalThis as { [OWN_ATTEMPT]?: Running };
+  scope[OWN_ATTEMPT] ??= { isCalling: false, calls: new Set() };
+  return scope[OWN_ATTEMPT];
 }
 
 export const isServiceWorker = (): boolean => "ServiceWorkerGlobalScope" in globalThis;
@@ -36,7 +35,7 @@ export function mayBeIntercepted(): boolean {
 export async function fetchAsOwn(call: Call, { fetch: send, isFetchGiven }: RequestSettings): Promise<Response> {
   const state = running();
   if (isFetchGiven) state.calls.add(call);
-  const start = async (): Promise<Response> => send(call.input, { ...call.init, [OWN]: true } as RequestInit);
+  const start = async (): Promise<Response> => send(call.input, { ...call.init, [OWN_ATTEMPT]: true } as RequestInit);
   state.isCalling = true;
   const response = start();
   state.isCalling = false;
@@ -54,7 +53,7 @@ export async function announced<T>(call: Call, work: () => Promise<T>): Promise<
     .catch(once);
 }
 
-export const isMarked = (init: RequestInit | undefined): boolean => running().isCalling || OWN in Object(init);
+export const isMarked = (init: RequestInit | undefined): boolean => running().isCalling || OWN_ATTEMPT in Object(init);
 
 /** Whether a request without a mark may still be an attempt. `isGlobal`: it may have come through the global `fetch`. */
 export const mayBeAnnounced = (isGlobal: boolean): boolean =>

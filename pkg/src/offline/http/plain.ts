@@ -1,5 +1,5 @@
 // One POST for each message, to an endpoint that need not know what a conversation is.
-import { contextOf, wasAttempted, type AttemptContext, type AttemptResult, type FailureHeaders } from "../../broker/hooks/attempts.js";
+import { type AttemptContext, type AttemptResult, type FailureHeaders, hooksOf, wasAttempted } from "../../broker/add-on.js";
 import { describe } from "../../shared/check.js";
 import { readUpTo, text, type Arrived } from "./answer.js";
 import { attempt, deferral, standaloneContext } from "./attempt.js";
@@ -13,9 +13,8 @@ import type { Call } from "./target.js";
 import { parseJson } from "../../shared/parse-json.js";
 import { tagOf } from "../../shared/tag.js";
 import type { TransportSettings } from "./options.js";
-import { decodeBody, SystemMessage, UnrecoverableError } from "../../broker/index.js";
+import { decodeBody, type MessageEnvelope, type SendResult, SystemMessage, type Transport, UnrecoverableError } from "../../broker/index.js";
 import { jsonProblem } from "../../shared/body/json.js";
-import type { MessageEnvelope, SendResult, Transport } from "../../broker/types/transmission.js";
 
 /** Results are stored only when a call ends, so no request is begun that might not have its answer within this time. */
 const LONGEST_CALL = 110_000;
@@ -39,7 +38,7 @@ export function plainTransport(settings: TransportSettings): Transport {
   return {
     async send(envelopes, context) {
       const { signal } = context;
-      const hook = contextOf(context) ?? standalone;
+      const hook = hooksOf(context).attempt ?? standalone;
       liftCallLimit(hook, settings);
       const last = performance.now() + Math.max(0, LONGEST_CALL - settings.timeout);
       const results: SendResult[] = [];

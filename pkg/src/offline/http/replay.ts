@@ -1,8 +1,7 @@
 // An outbox without services: the handler that sends stored requests.
-import { AUTOMATIC_END } from "../../broker/hooks/automatic-end.js";
-import { ASK_USER, contextOf, destinationOf, NOWHERE, SENDER, wasAttempted, type AskUser, type AttemptContext, type AttemptResult, type HandlerResult, type Sender } from "../../broker/hooks/attempts.js";
+import { type AskUser, type AttemptContext, type AttemptResult, AUTOMATIC_END, destinationOf, type HandlerResult, hooksOf, NOWHERE, type Sender, wasAttempted, withPrivateHooks } from "../../broker/add-on.js";
 import { describe } from "../../shared/check.js";
-import { isUnsure, thrownReason } from "../../broker/util/reasons.js";
+import { isUnsure, thrownReason } from "../util/failures.js";
 import { errorKind, isOffline } from "../../shared/retry-later.js";
 import { report } from "../../shared/unheard.js";
 import { copyOf } from "./answer.js";
@@ -25,11 +24,9 @@ import { supersedingInQueue, type Superseding } from "./supersede-failed.js";
 import { isWrite, SUPERSEDED } from "./superseded.js";
 import type { Call } from "./target.js";
 import { fitsXhr } from "./xhr.js";
-import { RetryLater, SystemMessage, UnrecoverableError } from "../../broker/index.js";
-import type { Handler } from "../../broker/types/activation.js";
-import type { Transaction } from "../../broker/types/broker.js";
-import type { ReplayOptions, ReplayResult, StoredRequest } from "../types/http.js";
-import type { Message } from "../../broker/types/messages.js";
+import { type Handler, type Message, RetryLater, SystemMessage, type Transaction, UnrecoverableError } from "../../broker/index.js";
+import type { ReplayOptions, ReplayResult } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 
 /** For the body of a Request from `request`, in milliseconds. Firefox copies it to a temporary file, which can take longer than `timeout`. */
 const TIME_TO_READ = 600_000;
@@ -52,9 +49,8 @@ export interface Kept { readonly copy: Response | undefined; readonly result?: R
 export function replay(options?: ReplayOptions): Handler<StoredRequest> {
   const settings = replayOptions(options);
   const { isSuperseded, onReplace } = supersedingInQueue();
-  const handler = replayWith(() => settings, async (message) => isSuperseded(message) ? { known: { superseded: true } } : {}, onReplace);
   const askUser: AskUser = async ({ url, method, headers }) => settings.hasHeaders ? subjectOf(await settings.headers(url, { method, headers })) : undefined;
-  return Object.defineProperty(handler, ASK_USER, { value: askUser });
+  return replayWith(() => settings, async (message) => isSuperseded(message) ? { known: { superseded: true } } : {}, onReplace, askUser);
 }
 
 /** What attempts without the engine have left. @internal */
@@ -67,7 +63,7 @@ interface Early extends Pick<Job<Kept>, "earlier" | "earlierFailures"> {
 export type BeforeAttempt = (message: Message<StoredRequest>) => Promise<Early>;
 
 /** `replay`, with settings that may change. @internal */
-export function replayWith(settingsNow: () => ReplaySettings, before: BeforeAttempt, onReplace?: Superseding["onReplace"]): Handler<StoredRequest> {
+export function replayWith(settingsNow: () => ReplaySettings, before: BeforeAttempt, onReplace?: Superseding["onReplace"], askUser?: AskUser): Handler<StoredRequest> {
   const standalone = standaloneContext();
   const sender: Sender = async (message, tx, context) => {
     const { messageTypeName: type, messageId } = message;
@@ -86,7 +82,7 @@ export function replayWith(settingsNow: () => ReplaySettings, before: BeforeAtte
   // An activation calls the sender. This is for an application's handler that wraps it, which expects an exception.
   const handler = async (messages: Message<StoredRequest>[], tx: Transaction): Promise<unknown> => {
     if (typeof tx !== "object" || tx === null) throw new TypeError("The handler from `replay` needs the transaction as its second argument: call it with `(messages, tx)`.");
-    const context = contextOf(tx) ?? standalone;
+    const context = hooksOf(tx).attempt ?? standalone;
     let last: unknown;
     for (const message of messages) {
       const result = await sender(message, tx, context);
@@ -95,7 +91,7 @@ export function replayWith(settingsNow: () => ReplaySettings, before: BeforeAtte
     }
     return last;
   };
-  return Object.defineProperty(handler, SENDER, { value: sender });
+  return withPrivateHooks(handler, { replay: { send: sender, askUser } });
 }
 
 function resultOf(result: AttemptResult): HandlerResult {
@@ -188,7 +184,7 @@ async function make(settings: ReplaySettings, message: Message<StoredRequest>, t
   if (init.body) init.body = await sendable(init.body);
   const given = await headersToSend(settings, url, init);
   const stored = { ...message.body, ...noted.known };
-  await checkPresumed(given, stored, message.messageId, settings.presume ?? contextOf(tx)?.presume);
+  await checkPresumed(given, stored, message.messageId, settings.presume ?? hooksOf(tx).attempt?.presume);
   noted.hint = authorize(given, stored, settings);
   addHeaders(init, given, settings, message.messageId, message.headers["HttpRetryKey"]);
   if (settings.request === undefined) return { input: url, init };

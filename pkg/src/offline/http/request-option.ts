@@ -1,5 +1,5 @@
 // The option `request` of `replay`: the call for a Request that it returns.
-import { bytesOf } from "../../broker/body/blobs.js";
+import { bytesOf } from "../../shared/bytes.js";
 import { withBoundary } from "./multipart.js";
 import { dropsBodies, sourceOf } from "./request-for.js";
 import { sendable } from "./stored-request.js";

@@ -1,6 +1,6 @@
 // What the plain and the envelope protocol share in a call of `Transport.send`.
-import type { SendResult } from "../../broker/types/transmission.js";
-import type { AttemptContext, Fail, Retry } from "../../broker/hooks/attempts.js";
+import type { SendResult } from "../../broker/index.js";
+import type { AttemptContext, Fail, Retry } from "../../broker/add-on.js";
 import type { TransportSettings } from "./options.js";
 
 /**

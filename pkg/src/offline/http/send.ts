@@ -1,5 +1,5 @@
 // How every attempt is built and handed to `fetch`. `pocket-broker/fetch` imports this, so it must not import the main entry.
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { isOffline } from "../../shared/retry-later.js";
 import { goesNative, recover205 } from "./capacitor.js";
 import { canCheckIntegrity } from "./integrity.js";

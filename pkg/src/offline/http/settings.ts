@@ -1,6 +1,6 @@
 // The settings of a sender, from its checked options. `pocket-broker/fetch` has them too, so this must not import the main entry.
 import type { HttpOptions, ReplayOptions } from "../types/http.js";
-import type { Presume } from "../../broker/hooks/attempts.js";
+import type { Presume } from "../../broker/add-on.js";
 import { safely, shown } from "../../shared/errors.js";
 import type { Rule } from "../../shared/rules.js";
 import { tagOf } from "../../shared/tag.js";
@@ -79,7 +79,7 @@ export const ORIGINS: Rule = [
   (origins) => Array.isArray(origins) && origins.map(originOf),
 ];
 
-/** What `forms` has for `replay`, under the key `FORMS`. */
+/** What `forms` has for `replay`. */
 export interface ReplayAdapter {
   forReplay(settings: ReplaySettings): ReplaySettings;
 }

@@ -1,6 +1,5 @@
 // The error with which an application makes a request wait for its user.
-import { SIGNED_OUT } from "../util/forms-hook.js";
-import { withReason } from "../../broker/util/reasons.js";
+import { SIGNED_OUT, withReason } from "../util/failures.js";
 
 /**
  * Throw it from the option `headers` while the user is signed out, or another user is signed in. The request waits with the reason `"signIn"`,

@@ -1,5 +1,5 @@
 // The end of an attempt of `pocket-broker/fetch`, as data that any tab's `replay` can judge. The storage promise covers it.
-import { withReason } from "../../broker/util/reasons.js";
+import { withReason } from "../util/failures.js";
 import { type Arrived, withFields } from "./answer.js";
 import { goesNative, withRedirect } from "./capacitor.js";
 import type { RequestSettings } from "./settings.js";

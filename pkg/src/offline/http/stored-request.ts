@@ -1,11 +1,11 @@
 // A stored request as the arguments of `fetch`.
-import { bytesOf } from "../../broker/body/blobs.js";
+import { bytesOf } from "../../shared/bytes.js";
 import { describe } from "../../shared/check.js";
 import { tagOf } from "../../shared/tag.js";
 import { textOf } from "./call.js";
 import { type Init, initOf } from "./send.js";
 import { UnrecoverableError } from "../../broker/index.js";
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 
 /** Under jsdom, a Blob of Node's is no instance of the global Blob. */
 const isBlob = (body: unknown): body is Blob => body instanceof Blob || tagOf(body) === "Blob";

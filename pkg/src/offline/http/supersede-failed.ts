@@ -1,7 +1,7 @@
 // How `replay` supersedes the failed requests of its queue. The mark is in the body, so it holds in every tab and after every retry.
-import type { StoredRequest } from "../types/http.js";
-import type { Message } from "../../broker/types/messages.js";
-import type { AttemptContext } from "../../broker/hooks/attempts.js";
+import type { StoredRequest } from "../../shared/types/request.js";
+import type { Message } from "../../broker/index.js";
+import type { AttemptContext } from "../../broker/add-on.js";
 import { methodOf, supersedes } from "./superseded.js";
 
 /** So many successes are remembered. */

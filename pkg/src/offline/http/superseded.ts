@@ -1,5 +1,5 @@
 // Which older writes to a URL would undo a newer one that has succeeded.
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { safely } from "../../shared/errors.js";
 import { isObject } from "../../shared/rules.js";
 import { ownerOf } from "./authorize.js";

@@ -1,5 +1,5 @@
 // The arguments of one `fetch`, and where they lead.
-import type { Progress } from "../../broker/types/pending.js";
+import type { Progress } from "../../broker/index.js";
 
 /** What `fetch` takes; the signal is not in it. */
 export interface Call {

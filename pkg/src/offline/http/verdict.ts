@@ -17,8 +17,8 @@
 // - A replacement for `fetch` sets `url` but not `redirected`, as CapacitorHttp and @tauri-apps/plugin-http do.
 //
 // If the option `fetch` builds a new `Response` and does not set its `url`, no redirect shows at all.
-import type { Reason } from "../../broker/types/pending.js";
-import type { Evidence } from "../../broker/hooks/attempts.js";
+import type { Reason } from "../../broker/index.js";
+import type { Evidence } from "../../broker/add-on.js";
 import { safely } from "../../shared/errors.js";
 import { isForbidden, named, text, type Arrived } from "./answer.js";
 import { canCheckIntegrity, hasIntegrity } from "./integrity.js";

@@ -1,7 +1,7 @@
 // XMLHttpRequest behind the interface of `fetch`, because only it reports upload progress. Its Response goes through the same answer table.
 // A browser may be sending without reporting progress: from the system's buffers, through a service worker, or after a 307. So call.ts lets
 // an attempt go without progress for longer than `timeout`, by at most 1 s for each 10 kB of the body, plus twice the time that the upload took.
-import type { Progress } from "../../broker/types/pending.js";
+import type { Progress } from "../../broker/index.js";
 import { LONGEST_TIMER } from "../../shared/check.js";
 import { safely } from "../../shared/errors.js";
 import { withFields } from "./answer.js";

@@ -1,5 +1,5 @@
 // No browser wakes a worker at a set time. So an event has to last until a delayed message is due, or fail to be repeated.
-import type { Broker } from "../../broker/types/broker.js";
+import type { Broker } from "../../broker/index.js";
 import { within } from "../../shared/waiting.js";
 
 /** Chromium repeats a failed event after 5 minutes, and after 15 more. No event reaches a later message. */

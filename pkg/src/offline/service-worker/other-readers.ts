@@ -1,6 +1,5 @@
 // `drain` skips a group that another reader holds. That reader's page may close at any moment, so a `sync` event has to outlast it.
-import type { Broker } from "../../broker/types/broker.js";
-import type { QueueInfo } from "../../broker/types/messages.js";
+import type { Broker, QueueInfo } from "../../broker/index.js";
 
 /** Milliseconds between looks. A page that closes releases its locks without a notification. */
 const POLL = 500;

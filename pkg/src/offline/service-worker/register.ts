@@ -1,10 +1,9 @@
 // Asking the browser for `sync` events.
 import { safely } from "../../shared/errors.js";
-import { newWorkTag } from "../../broker/util/fetch-hooks.js";
-import { syncHookOf } from "../../broker/util/sync-hook.js";
-import type { Broker } from "../../broker/types/broker.js";
-import type { BrokerEvents } from "../../broker/types/events.js";
+import { newWorkTag } from "../util/sync-tags.js";
+import type { Broker, BrokerEvents } from "../../broker/index.js";
 import { nextDue } from "./delayed.js";
+import { hooksOf } from "../../broker/add-on.js";
 
 /** The browsers' own, which TypeScript does not know. */
 export interface SyncManager { register(tag: string): Promise<void>; getTags(): Promise<string[]> }
@@ -161,7 +160,7 @@ export class BackgroundSync {
       if (name === "InvalidAccessError" && this.#tag.length <= MAX_TAG_LENGTH) return;
       if (name === "NotAllowedError" || name === "InvalidStateError" || this.#hasFailed || this.#isOver) return;
       this.#hasFailed = true;
-      syncHookOf(this.#broker)?.warn("transmission", error);
+      hooksOf(this.#broker).broker?.warn("transmission", error);
     }
   }
 }

@@ -1,17 +1,14 @@
 // What a service worker does at a `sync` event.
 import { unlessAborted } from "../../shared/abort.js";
 import { describe } from "../../shared/check.js";
-import { BrokerError, isBrokerError } from "../../broker/index.js";
-import { IS_CURRENT, SEND_BACKLOG, type SendBacklog } from "../../broker/util/fetch-hooks.js";
-import { sagaNames, syncHookOf } from "../../broker/util/sync-hook.js";
+import { type ActivationOptions, type Broker, BrokerError, type Handler, isBrokerError, type RelaySource } from "../../broker/index.js";
 import { report } from "../../shared/unheard.js";
 import { sleep } from "../../shared/waiting.js";
-import type { ActivationOptions, Handler } from "../../broker/types/activation.js";
-import type { Broker } from "../../broker/types/broker.js";
-import type { RelaySource } from "../../broker/types/outbox.js";
 import { nextDue } from "./delayed.js";
 import { activityIn, isSame, untilChanged, waitingQueues } from "./other-readers.js";
 import type { SyncManager } from "./register.js";
+import { hooksOf } from "../../broker/add-on.js";
+import { offlineHooksOf } from "../hooks.js";
 
 /** Chromium kills a worker whose event lasts three minutes. The rest of them is for requesting the next event. */
 const TIME_LIMIT = 165_000;
@@ -151,7 +148,7 @@ export class SyncAttempts {
       this.#endsWaits = true;
       await this.#rounds(broker, signal);
     }
-    const requests = await (broker as { [SEND_BACKLOG]?: SendBacklog })[SEND_BACKLOG]?.(signal, this.#hasEndedWaits);
+    const requests = await offlineHooksOf(broker).backlog?.send(signal, this.#hasEndedWaits);
     if (this.#relayFailure !== undefined) throw this.#relayFailure.reason;
     return [...await this.#left(broker), ...(requests ? [`${requests} queued by createOfflineFetch`] : [])];
   }
@@ -174,7 +171,7 @@ export class SyncAttempts {
 
   /** The queues that it works on. */
   #names(broker: Broker): string[] {
-    return [...this.#queues.keys(), ...sagaNames(broker)];
+    return [...this.#queues.keys(), ...hooksOf(broker).broker?.sagas().map(({ queue }) => queue) ?? []];
   }
 
   #opened(): Promise<Broker> {
@@ -185,8 +182,9 @@ export class SyncAttempts {
       if (!has("transmit") || !has("drain") || !has("close")) throw new BrokerError("InvalidArgument", `\`open\` must resolve with an open broker, not with ${describe(broker)}.`, { details: { argument: "open" } });
       broker.addEventListener("close", () => { if (this.#broker === opening) this.#broker = undefined; }, { once: true });
       broker.addEventListener("changed", ({ detail }) => { if (detail.delayed) this.#wake.abort(); });
-      this.#isPerUser = SEND_BACKLOG in broker;
-      if (this.#isPerUser) Reflect.set(broker, IS_CURRENT, async () => await this.#open() === broker);
+      const { backlog } = offlineHooksOf(broker);
+      this.#isPerUser = backlog !== undefined;
+      if (backlog) backlog.isCurrent = async () => await this.#open() === broker;
       return broker;
     })();
     opening.catch((error: unknown) => {
@@ -202,7 +200,7 @@ export class SyncAttempts {
     const isFull = this.#endsWaits;
     this.#hasEndedWaits ||= isFull;
     this.#isAsked = this.#endsWaits = false;
-    const hook = syncHookOf(broker);
+    const hook = hooksOf(broker).broker;
     // If the relay fails, what is in the queues still goes. That may make room for the next round.
     const [relayed] = await Promise.allSettled([this.#relayStaged(broker)]);
     this.#relayFailure = relayed.status === "rejected" ? relayed : undefined;
@@ -210,7 +208,7 @@ export class SyncAttempts {
     const moved = await Promise.allSettled([
       this.#telling(broker, "transmission", isFull ? broker.transmit().then(({ sent }) => sent) : broker.poll()),
       ...[...this.#queues].map(([queue, handler]) => this.#telling(broker, "recovery", this.#drain(broker, queue, handler, signal))),
-      ...(hook?.sagas() ?? []).map((saga) => saga.idleHere().then(() => 0)),
+      ...hook?.sagas().map((saga) => hook.idleHere(saga).then(() => 0)) ?? [],
     ]);
     for (const outcome of moved) if (outcome.status === "rejected") throw outcome.reason;
     return moved.some((outcome) => outcome.status === "fulfilled" && outcome.value > 0) && !this.#isOver;
@@ -226,17 +224,17 @@ export class SyncAttempts {
   async #relayStaged(broker: Broker): Promise<void> {
     if (this.#relay === false) return;
     const source = this.#relay === true ? undefined : this.#relay;
-    const hook = syncHookOf(broker);
+    const hook = hooksOf(broker).broker;
     if (hook === undefined) {
       const relay = broker.relay(source);
       return relay.idle().finally(() => relay.stop());
     }
-    await this.#telling(broker, "relay", hook.relay(source));
+    await this.#telling(broker, "relay", hook.relayStaged(source));
   }
 
   /** What could still go, in words. */
   async #left(broker: Broker): Promise<string[]> {
-    const hook = syncHookOf(broker);
+    const hook = hooksOf(broker).broker;
     const [isTransmittable, waiting] = await this.#telling(broker, "transmission", Promise.all([
       // Any other broker knows no more than that something waits.
       hook === undefined ? broker.stats().then(({ transmissionQueued }) => transmissionQueued > 0) : hook.isTransmittable(),
@@ -252,7 +250,7 @@ export class SyncAttempts {
     try {
       return await work as T;
     } catch (error) {
-      if (!this.#isOver && !isBrokerError(error, "Closed")) syncHookOf(broker)?.warn(source, error);
+      if (!this.#isOver && !isBrokerError(error, "Closed")) hooksOf(broker).broker?.warn(source, error);
       throw error;
     }
   }

@@ -4,7 +4,7 @@ import { QUEUE } from "../fetch/host.js";
 import { KEEP_OUTCOMES } from "../fetch/record.js";
 import { openBroker } from "../../broker/index.js";
 import { coalesced } from "../../shared/coalesce.js";
-import { fetchDatabase } from "../../broker/util/fetch-hooks.js";
+import { fetchDatabase } from "../../shared/databases.js";
 import { deleteCopy, listCopies } from "./copies.js";
 import { loadEngine } from "./engine.js";
 import { memory } from "./memory.js";

@@ -25,7 +25,7 @@ export type News =
   /** `forms` has loaded a page for a queued form. */
   | { kind: "visited" }
   | { kind: "sent"; receipts: Receipt[] }
-  /** Asks for `MissedForms`, on the message's port. */
+  /** Asks for `missedForms` of `OfflineHooks`, on the message's port. */
   | { kind: "missed" };
 
 export type FromPage = News & {

@@ -6,7 +6,7 @@ import type { OfflineFetch } from "../types/fetch.js";
 import { defineElement } from "../unsent/element.js";
 import { isChromium } from "../../shared/chromium.js";
 import { safely } from "../../shared/errors.js";
-import { FORMS, type FormsHook, MISSED_FORMS, type MissedForms } from "../util/forms-hook.js";
+import type { FormsHook, Receipt } from "../util/forms-hook.js";
 import { report } from "../../shared/unheard.js";
 import { within } from "../../shared/waiting.js";
 import { loadEngine } from "./engine.js";
@@ -14,9 +14,9 @@ import { type FromPage, type FromWorker, type News, SITE } from "./messages.js";
 import { openQueue } from "./queue.js";
 import type { SiteSettings } from "./settings.js";
 import { onSignOutElsewhere } from "./sign-outs.js";
+import { SITE_STARTED } from "../../shared/symbols.js";
+import { offlineHooksOf } from "../hooks.js";
 
-/** Turbo and htmx run the scripts of a body again after each visit. */
-const STARTED = /* @__PURE__ */ Symbol.for(SITE);
 /** Milliseconds. A worker that a site has copied never replies. */
 const REPLY_TIMEOUT = 5_000;
 /** Milliseconds between messages to a worker that has work. Browsers stop one that gets no event for 30 s. */
@@ -27,8 +27,8 @@ const userTag = (): HTMLMetaElement | null => document.querySelector(`meta[name=
 const currentUser = (): string => userTag()?.content ?? "";
 
 export function startPage(settings: SiteSettings, type: WorkerType): void {
-  if (STARTED in globalThis) return;
-  Reflect.set(globalThis, STARTED, true);
+  if (SITE_STARTED in globalThis) return;
+  Reflect.set(globalThis, SITE_STARTED, true);
   defineElement();
   const begin = (): void => new Page(settings).start(type);
   if (!safely(() => navigator.serviceWorker))
@@ -111,7 +111,7 @@ class Page {
     this.#queue?.over.abort();
     this.#queue = { user, offline, over };
     this.#hasWaiting = undefined;
-    Reflect.set(offline, MISSED_FORMS, this.#missed);
+    offlineHooksOf(offline).missedForms = this.#missed;
     // A copied worker needs this until ours has replaced it.
     void pageUser();
     const onRows = (): void => {
@@ -127,7 +127,7 @@ class Page {
   }
 
   get #hook(): FormsHook | undefined {
-    return this.#queue && Reflect.get(this.#queue.offline, FORMS);
+    return offlineHooksOf(this.#queue?.offline).forms;
   }
 
   /** The worker must remember a sent form after its receipt has been dismissed. */
@@ -138,11 +138,11 @@ class Page {
     if (receipts?.length && user === currentUser()) this.#tell({ kind: "sent", receipts });
   };
 
-  readonly #missed: MissedForms = async () => {
+  readonly #missed = async (): Promise<Receipt[]> => {
     if (!navigator.serviceWorker.controller) return [];
     await this.#firstReceipts;
     const { port1, port2 } = new MessageChannel();
-    const reply: ReturnType<MissedForms> = new Promise((resolve): void => {
+    const reply: Promise<Receipt[]> = new Promise((resolve): void => {
       port1.onmessage = ({ data }): void => resolve(data);
     });
     this.#tell({ kind: "missed" }, [port2]);

@@ -48,7 +48,7 @@ export function readSiteSettings(given: unknown): SiteSettings {
   const { signIn, afterQueued, ahead = [], worker = "/sw.js", wasm, ...rest } = options;
   const ofFetch = { maxServerFailures: MAX_SERVER_FAILURES, wait: LONGEST_WAIT, ...rest };
   // The queue opens only once the user is known, which is too late to throw.
-  readSettings("site", ofFetch, globalThis.fetch);
+  readSettings(ofFetch, globalThis.fetch);
   if (typeof ofFetch.match !== "function") ofFetch.match = absolute(ofFetch.match);
   return {
     ofFetch,

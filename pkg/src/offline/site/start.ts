@@ -1,5 +1,5 @@
 // What `offlineSite` does in the module entry and in the classic script.
-import { checked } from "../../broker/checked.js";
+import { checked } from "../../broker/add-on.js";
 import { isServiceWorker } from "../http/own-attempts.js";
 import { safely } from "../../shared/errors.js";
 import { startPage } from "./page.js";

@@ -13,9 +13,9 @@ import { hasPassword } from "../../shared/request/passwords.js";
 import { isQueued } from "../http/queued.js";
 import { withBodyOf, withoutBody } from "../../shared/request/to-stored-request.js";
 import type { OfflineFetch } from "../types/fetch.js";
-import type { StoredRequest } from "../types/http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 import { BrokerError } from "../../shared/errors.js";
-import { SUBMITTED, type Submitted } from "../util/forms-hook.js";
+import type { Submitted } from "../util/forms-hook.js";
 import { uuid } from "../../shared/uuid.js";
 import { noteChanges } from "./changes.js";
 import { findCopy, readBody } from "./copies.js";
@@ -31,6 +31,7 @@ import type { FetchEvent } from "./scope.js";
 import { isOwn, type SiteSettings } from "./settings.js";
 import { endsSession, isSignOutUrl, mayEndSession } from "./sign-outs.js";
 import { loadOf, noteLoad, noteSignOut, noteUser, submitterOf, tabOf } from "./tabs.js";
+import { withOfflineHooks } from "../hooks.js";
 
 interface Source {
   readonly client: string;
@@ -157,7 +158,7 @@ async function sendOrQueue(
   // Nobody could tell whether a form that went into a stalled link has arrived.
   const isStale = isSilent() || doubt === "session" || (doubt === "token" && hasToken(sent));
   const submitted: Submitted = { client, isStale, ...(!settings.isWaitGiven && { endOfWait: silence }) };
-  const response = await queueOf(settings, user).fetch(request, { [SUBMITTED]: submitted } as RequestInit);
+  const response = await queueOf(settings, user).fetch(request, withOfflineHooks({}, { submitted }));
   if (isStale) noteVisit();
   const isRefused = response.status >= 400 && response.status < 500;
   if (!isQueued(response) && !isRefused)

@@ -1,7 +1,6 @@
-import type { Broker } from "../../broker/types/broker.js";
-import type { ReplayOptions, StoredRequest } from "./http.js";
-import type { Live } from "../../broker/types/live.js";
-import type { Key, PendingFilter, PendingMessage } from "../../broker/types/pending.js";
+import type { Broker, Key, Live, PendingFilter, PendingMessage } from "../../broker/index.js";
+import type { ReplayOptions } from "./http.js";
+import type { StoredRequest } from "../../shared/types/request.js";
 
 /**
  * Options of `createOfflineFetch`. `request`, `onResponse` and `maxServerFailures` apply only to queued requests, and the others to every attempt.

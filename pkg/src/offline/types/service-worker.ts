@@ -1,7 +1,5 @@
-import type { Handler, HandlerOf, Recoverability } from "../../broker/types/activation.js";
-import type { Definitions } from "../../broker/types/definitions.js";
-import type { IsUntyped, NamesOf } from "../../broker/types/names.js";
-import type { RelaySource } from "../../broker/types/outbox.js";
+import type { Definitions, Handler, HandlerOf, NamesOf, Recoverability, RelaySource } from "../../broker/index.js";
+import type { IsUntyped } from "../../broker/add-on.js";
 
 /** Options of `handleSync`. */
 export interface HandleSyncOptions<D extends Definitions = any> {

@@ -2,12 +2,11 @@
 import type { Row } from "../fetch/host.js";
 import { type Field, valuesOf } from "../forms/fields.js";
 import { isForbidden } from "../http/answer.js";
-import type { Reason } from "../../broker/types/pending.js";
+import type { Reason } from "../../broker/index.js";
 import type { UnsentState } from "../types/unsent.js";
-import { destinationOf } from "../../broker/hooks/attempts.js";
+import { destinationOf, reasonField } from "../../broker/add-on.js";
 import { safely } from "../../shared/errors.js";
-import type { Entry } from "../util/panel-hook.js";
-import { reasonField } from "../../broker/util/reasons.js";
+import type { Entry } from "../util/forms-hook.js";
 import { textsOf } from "./values.js";
 
 const WAITS: Partial<Record<Reason["kind"], UnsentState>> = {

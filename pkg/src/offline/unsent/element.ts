@@ -1,7 +1,7 @@
 // The custom element and its properties.
 import type { OfflineFetch } from "../types/fetch.js";
-import type { StoredRequest } from "../types/http.js";
-import type { PendingMessage } from "../../broker/types/pending.js";
+import type { StoredRequest } from "../../shared/types/request.js";
+import type { PendingMessage } from "../../broker/index.js";
 import type { UnsentTexts } from "../types/unsent.js";
 import { type Properties, viewIn } from "./view.js";
 import { invalid } from "../../shared/errors.js";

@@ -4,7 +4,7 @@
 // numbered rows without an id, such as `items-1-text`, are left out.
 import { controlsOf, isProse } from "../forms/controls.js";
 import type { Field } from "../forms/fields.js";
-import type { Entry } from "../util/panel-hook.js";
+import type { Entry } from "../util/forms-hook.js";
 import { isInput, setLeft, textOf, textsOf } from "./values.js";
 
 /** Of the forms with its fields, the one that has the most, the same action and the same hidden values. */

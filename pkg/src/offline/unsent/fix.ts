@@ -5,10 +5,11 @@
 // A correction that is saved online is noticed only with `forms()`. If its submit loads another page, that page needs the element too.
 import { type Field, pageOf } from "../forms/fields.js";
 import { safely } from "../../shared/errors.js";
-import { FORMS, SAVED_FORMS } from "../util/forms-hook.js";
-import type { Entry, HookedFetch } from "../util/panel-hook.js";
+import { type Entry, SAVED_FORMS } from "../util/forms-hook.js";
+import type { OfflineFetch } from "../types/fetch.js";
 import { fill, formFor, isUnseen, missingIn } from "./fill.js";
 import { setLeft, textsOf } from "./values.js";
+import { offlineHooksOf } from "../hooks.js";
 
 /** It passes from one page of the tab to the next. */
 interface Correction {
@@ -46,8 +47,8 @@ function update(next?: Correction): void {
 const checksumsOf = (fields: Iterable<Field>): number[] =>
   textsOf(fields).map((field) => [...String(field)].reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0)) | 0, 0));
 
-export async function openForm(offline: HookedFetch, entry: Entry): Promise<void> {
-  const page = (await offline[FORMS]?.visitedPage(entry.row.body)) ?? pageOf(entry.row.body);
+export async function openForm(offline: OfflineFetch, entry: Entry): Promise<void> {
+  const page = (await offlineHooksOf(offline).forms?.visitedPage(entry.row.body)) ?? pageOf(entry.row.body);
   // The page may be gone, or lack the form.
   setLeft(entry, entry.fields);
   update({ id: entry.key, page });
@@ -55,7 +56,7 @@ export async function openForm(offline: HookedFetch, entry: Entry): Promise<void
 }
 
 /** Call it at each change of the entries or of the page's forms. */
-export async function followFix(offline: HookedFetch, entries: Entry[]): Promise<void> {
+export async function followFix(offline: OfflineFetch, entries: Entry[]): Promise<void> {
   const entry = entries.find(({ key }) => key === correction?.id);
   if (!entry || !correction) return;
   listed = entries;
@@ -84,7 +85,7 @@ export async function followFix(offline: HookedFetch, entries: Entry[]): Promise
   new BroadcastChannel(SAVED_FORMS).onmessage = ({ data }): void => {
     if (isCorrection(entry, correction?.sent, data[0], data[1])) finish();
   };
-  if (isAnswer && (await offline[FORMS]?.showsSaved(entry.row.body))) finish();
+  if (isAnswer && (await offlineHooksOf(offline).forms?.showsSaved(entry.row.body))) finish();
 }
 
 function isCorrection({ row }: Entry, sent: number[] | undefined, url: string, fields: Field[]): boolean {

@@ -1,6 +1,5 @@
 // Draws the panel: its warning, its rows, and the buttons for all of them.
-import { FORMS } from "../util/forms-hook.js";
-import type { Entry } from "../util/panel-hook.js";
+import type { Entry } from "../util/forms-hook.js";
 import { outageStates, stateOf } from "./describe.js";
 import { fill, isKeptOnStalePage } from "./fill.js";
 import { correction } from "./fix.js";
@@ -8,6 +7,7 @@ import { drawValues, part } from "./parts.js";
 import { type Context, drawRow } from "./row.js";
 import type { Stale } from "./stale.js";
 import { leftOf } from "./values.js";
+import { offlineHooksOf } from "../hooks.js";
 
 /** So many rows show until the user opens the list. */
 const FEW = 3;
@@ -53,7 +53,7 @@ export function drawList(panel: HTMLElement, entries: Entry[], context: Context)
     if (!isOpen) list.focus();
   };
   part(panel, "button", "dismiss-all", sent.length > 1 ? texts.dismissAll : "").onclick = (): unknown =>
-    offline[FORMS]?.receipts.dismiss(sent);
+    offlineHooksOf(offline).forms?.receipts.dismiss(sent);
   if (focused?.offsetHeight === 0) list.focus();
 }
 

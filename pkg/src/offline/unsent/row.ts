@@ -1,15 +1,16 @@
 // Draws one unsent request or receipt.
 import { isForm } from "../forms/fields.js";
 import type { UnsentState, UnsentTexts } from "../types/unsent.js";
-import { FORMS } from "../util/forms-hook.js";
-import type { Entry, HookedFetch } from "../util/panel-hook.js";
+import type { Entry } from "../util/forms-hook.js";
+import type { OfflineFetch } from "../types/fetch.js";
 import { reasonOf } from "./describe.js";
 import { openForm } from "./fix.js";
 import { drawQuote, drawValues, part } from "./parts.js";
 import { leftOf } from "./values.js";
+import { offlineHooksOf } from "../hooks.js";
 
 export interface Context {
-  offline: HookedFetch;
+  offline: OfflineFetch;
   texts: Required<UnsentTexts>;
   label(entry: Entry): string;
   redraw(): void;
@@ -51,7 +52,7 @@ export function drawRow(item: HTMLElement, entry: Entry, state: UnsentState | "s
   };
   if (receipt) {
     button("fix", texts.reopen, async () => openForm(offline, entry));
-    button("dismiss", texts.dismiss, async () => offline[FORMS]?.receipts.dismiss([messageId]));
+    button("dismiss", texts.dismiss, async () => offlineHooksOf(offline).forms?.receipts.dismiss([messageId]));
     return;
   }
   if (isSuperseded) item.querySelector("[part=retry]")?.remove();

@@ -3,7 +3,7 @@
 // A form that came empty adds a record, and gets no warning. A form with an empty `required` text, number or date field counts as empty,
 // even if it has defaults such as today's date.
 import { controlsOf } from "../forms/controls.js";
-import type { Entry } from "../util/panel-hook.js";
+import type { Entry } from "../util/forms-hook.js";
 import { formFor, missingIn } from "./fill.js";
 import { textOf } from "./values.js";
 

@@ -1,6 +1,6 @@
 // Which values of a form may be shown, and which of them Fix has left out.
 import { type Field, isSecret } from "../forms/fields.js";
-import type { Entry } from "../util/panel-hook.js";
+import type { Entry } from "../util/forms-hook.js";
 import { readMap, writeMap } from "../util/stored-map.js";
 
 /** The names of the site's password fields. */

@@ -3,19 +3,20 @@ import type { Row } from "../fetch/host.js";
 import { onNewElements } from "../forms/controls.js";
 import { type Field, fieldsOf } from "../forms/fields.js";
 import type { UnsentTexts } from "../types/unsent.js";
-import { ENGINE_ERROR, isLasting } from "../util/engine-problem.js";
+import { isLasting } from "../util/failures.js";
 import { type BrokerError, safely } from "../../shared/errors.js";
-import { FORMS } from "../util/forms-hook.js";
-import type { Entry, HookedFetch } from "../util/panel-hook.js";
+import type { Entry } from "../util/forms-hook.js";
+import type { OfflineFetch } from "../types/fetch.js";
 import { labelOf, withStoredReason } from "./describe.js";
 import { followFix } from "./fix.js";
 import { drawList, drawWarning } from "./list.js";
 import { add, part } from "./parts.js";
 import { type Stale, staleOf } from "./stale.js";
 import { STYLE, TEXTS } from "./texts.js";
+import { offlineHooksOf } from "../hooks.js";
 
 export interface Properties {
-  offline?: HookedFetch;
+  offline?: OfflineFetch;
   label?: (row: Row) => string | undefined;
   texts?: Partial<UnsentTexts>;
 }
@@ -48,11 +49,11 @@ function drawProblem(live: HTMLElement, error: unknown, text: string): void {
 const problemOf = ({ details, message }: BrokerError, text: string): string =>
   `${text} ${details["advice"] ?? message}`;
 
-function follow(live: HTMLElement, offline: HookedFetch, properties: Properties, signal: AbortSignal): void {
+function follow(live: HTMLElement, offline: OfflineFetch, properties: Properties, signal: AbortSignal): void {
   const texts = { ...TEXTS, ...properties.texts };
   const label = (entry: Entry): string => safely(() => properties.label?.(entry.row)) || labelOf(entry, texts.deletion);
   const context = { offline, texts, label, redraw };
-  const complete = offline[FORMS]?.panel(offline, redraw, signal);
+  const complete = offlineHooksOf(offline).forms?.panel(offline, redraw, signal);
   let knownFields = new Map<string, Field[]>();
   let latestTurn = 0;
   let forms: HTMLFormElement[] = [];
@@ -82,7 +83,7 @@ function follow(live: HTMLElement, offline: HookedFetch, properties: Properties,
     if (entries.length === 0 && !stale) return live.replaceChildren();
     const panel = part(live, "section", "panel");
     drawWarning(panel, stale, context);
-    const error: unknown = Reflect.get(offline, ENGINE_ERROR);
+    const error = offlineHooksOf(offline).engineError;
     part(panel, "p", "problem", isLasting(error) ? problemOf(error, texts.engine) : "");
     drawList(panel, entries, context);
   }

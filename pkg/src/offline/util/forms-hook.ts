@@ -1,6 +1,7 @@
-// How the fetch entry and `<pocket-unsent>` reach `forms`: by a symbol, because they are bundled apart.
-import type { StoredRequest } from "../types/http.js";
-import type { PendingMessage } from "../../broker/types/pending.js";
+// What the fetch entry, `<pocket-unsent>` and `offlineSite` use of `forms`, which only some sites download.
+import type { StoredRequest } from "../../shared/types/request.js";
+import type { PendingMessage } from "../../broker/index.js";
+import type { OfflineFetch } from "../types/fetch.js";
 
 /** What is left of a form that was sent. The storage promise covers it. */
 export interface Receipt {
@@ -27,7 +28,7 @@ export interface Receipts {
   watch(listener: () => void, signal: AbortSignal): void;
 }
 
-/** What `offlineSite` knows about one form. It is under the key `SUBMITTED` in the `init` of the call. */
+/** What `offlineSite` knows about one form. */
 export interface Submitted {
   /** Tells two tabs with the same URL apart. */
   client?: string;
@@ -37,26 +38,11 @@ export interface Submitted {
   endOfWait?: AbortSignal;
 }
 
-export const SUBMITTED: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.submitted");
-
-/** Gives the forms that were sent from the current page after the copy that it shows was made, oldest first. */
-export type MissedForms = () => Promise<Receipt[]>;
-
-/** The key under which `offlineSite` puts `MissedForms` on a page's offline fetch. */
-export const MISSED_FORMS: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.missed-forms");
-
-export const receiptDatabase = (broker: string): string => `pocket-broker:receipts:${broker}`;
-
-/** How the keys of its forms' notes in localStorage begin. The user's id follows. */
-export const notesPrefix = (broker: string): string => `pocket-broker:notes:${JSON.stringify(broker)}:`;
-
-export type CallInit = RequestInit & { [SUBMITTED]?: Submitted };
-
 /** A call of an offline fetch that matches. */
 export interface Write {
   readonly id: string;
   readonly request: Request;
-  readonly init: CallInit;
+  readonly init: RequestInit;
 }
 
 /** A call that may be the first or the second press of one form. */
@@ -85,6 +71,7 @@ export interface FormsHook {
   /** The page at which a form can be opened with GET. */
   visitedPage(request: StoredRequest): Promise<string | undefined>;
   readonly receipts: Receipts;
+  readonly panel: OpenPanel;
   /** Takes the ids of failed requests, and gives the function that adds the server's words to their rows. */
   readQuotes(ids: string[]): Promise<(row: PendingMessage<StoredRequest>) => PendingMessage<StoredRequest>>;
   /** How much of a late answer has to be stored for its judgement. */
@@ -97,13 +84,33 @@ export interface FormsHook {
   showsSaved(request: StoredRequest): Promise<boolean>;
 }
 
-/** The key of the `FormsAdapter` in what `forms` returns, and of the `FormsHook` on an offline fetch with those options. */
-export const FORMS: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.forms");
-
 /** The BroadcastChannel that gets each form that a direct attempt has saved. */
 export const SAVED_FORMS = "pocket-broker:saved-forms";
 
-export const SIGNED_OUT = "it waits for its user to sign in";
+/** What a page knew about a form, and its request does not say. It has no value of a field. */
+export interface Note {
+  /** When it was submitted, in epoch milliseconds. */
+  at: number;
+  /** The page's heading and the pressed button. */
+  action: string;
+  /** The name of the field for its label. */
+  typed: string | undefined;
+  /** The names of the hidden fields that were sent as the server had written them. */
+  served: string[];
+}
 
-/** `onResponse` can return only a verdict, so `forms` puts its whole `Decision` under this key on the response. */
-export const DECISION: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.decision");
+/** An unsent request or a receipt. */
+export interface Entry {
+  /** Unlike the message id, it tells a receipt from the request that left it. */
+  key: string;
+  row: PendingMessage<StoredRequest>;
+  fields: [name: string, value: string | File, range?: [number, number]][];
+  receipt?: Receipt;
+  note?: Note | undefined;
+}
+
+/** Adds notes and receipts to the unsent requests. `fromHere` has those that this page may lack, oldest first. */
+export type Complete = (unsent: Entry[]) => Promise<{ entries: Entry[]; fromHere: Entry[] }>;
+
+/** Calls `onChange` when the result of `Complete` has changed, until the signal aborts. */
+export type OpenPanel = (offline: OfflineFetch, onChange: () => void, signal: AbortSignal) => Complete;

@@ -1,5 +1,5 @@
 // Finds a password among the fields of a body. It searches the text, because a closing page can't wait for a parser.
-import type { StoredRequest } from "../../offline/types/http.js";
+import type { StoredRequest } from "../types/request.js";
 
 /** How the name of such a field ends. */
 const NAME = "(pass(word|wd|phrase)|pwd)(\\d|([_/]|]\\[|%5D%5B)?(confirm\\w{0,30}|new|old|first|repeat))?(]|%5D)?";

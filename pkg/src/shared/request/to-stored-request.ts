@@ -1,9 +1,9 @@
 // A request as data that can be stored. The entry `pocket-broker/outbox` has this too, so it must not import the main entry.
-import type { StoredRequest } from "../../offline/types/http.js";
+import type { StoredRequest } from "../types/request.js";
 import { isChromium } from "../chromium.js";
 import { tagOf } from "../tag.js";
 import { invalid, safely } from "../errors.js";
-import { inOneBuffer } from "../one-buffer.js";
+import { inOneBuffer } from "../bytes.js";
 import { credentialsIn, subjectOf, taggedUser } from "./credentials.js";
 import { hasPassword } from "./passwords.js";
 

@@ -1,6 +1,5 @@
 // `saga.result`. A call reads its run again only when a commit has ended it or made it stuck.
 import type { Core } from "../../client/core.js";
-import { watchHook } from "../../client/events.js";
 import { groupOptions } from "../../client/outgoing.js";
 import type { BrokerEvents } from "../../types/events.js";
 import type { Run } from "../../types/saga.js";
@@ -8,6 +7,7 @@ import { BrokerError, reading } from "../../../shared/errors.js";
 import { outsideAngular } from "../../../shared/zones.js";
 import { POLL, type Waiter, waitFor } from "../wait-for.js";
 import { type Runs, runId } from "./runs.js";
+import { particulars } from "../../client/events.js";
 
 export class ResultWaits {
   readonly #core: Core;
@@ -63,9 +63,7 @@ export class ResultWaits {
   readonly #changed = (event: Event): void => {
     const { detail } = event as CustomEvent<BrokerEvents["changed"]>;
     if (!detail.queues.includes(this.#runs.name)) return;
-    const subjects = watchHook(this.#core)
-      .particulars(detail)
-      ?.subjects?.filter((name) => name.startsWith("result:"));
+    const subjects = particulars.get(detail)?.subjects?.filter((name) => name.startsWith("result:"));
     if (subjects?.length === 0) return;
     for (const [waiter, subject] of this.#waiters) if (subjects?.includes(subject) ?? true) waiter.wake?.();
   };

@@ -15,7 +15,7 @@ import type {
 } from "../../types/saga.js";
 import { bindMembers } from "../../util/bind.js";
 import { describe, instant, options, positiveMilliseconds, text } from "../../../shared/check.js";
-import { asyncDispose } from "../../util/dispose.js";
+import { asyncDispose } from "../../../shared/symbols.js";
 import { invalid, isBrokerError, reading } from "../../../shared/errors.js";
 import { report } from "../../../shared/unheard.js";
 import type { Plan, RawTask } from "../../wasm/generated.js";

@@ -2,11 +2,10 @@
 import { type Kept, replayWith } from "../../http/replay.js";
 import { type StoredResponse, toStoredResponse } from "../../http/stored-answer.js";
 import { askedBy } from "../../http/verdict.js";
-import type { Transaction } from "../../../broker/types/broker.js";
-import type { StoredRequest } from "../../types/http.js";
-import type { Message } from "../../../broker/types/messages.js";
-import { ATTEMPT, type AttemptContext, type AttemptResult, type Retry } from "../../../broker/hooks/attempts.js";
-import { isLasting } from "../../util/engine-problem.js";
+import type { Message, Transaction } from "../../../broker/index.js";
+import type { StoredRequest } from "../../../shared/types/request.js";
+import { type AttemptContext, type AttemptResult, type Retry, withHooks } from "../../../broker/add-on.js";
+import { isLasting } from "../../util/failures.js";
 import { report } from "../../../shared/unheard.js";
 import { failed } from "../conclude.js";
 import type { Engine, Host } from "../host.js";
@@ -65,7 +64,8 @@ async function attemptForm(
   ) as (messages: Message[], tx: Transaction) => Promise<unknown>;
   // `forms` uses no other member of the message or of the transaction. A record does not say when it was queued.
   const message = { messageId, key, body, headers, reason, messageEnqueueTime: new Date(0) } as Message;
-  const error = await handler([message], { signal, [ATTEMPT]: context } as unknown as Transaction).catch((why) => why);
+  const tx = withHooks({ signal }, { attempt: context }) as Transaction;
+  const error = await handler([message], tx).catch((why) => why);
   if (!result) throw error;
 
   const mayBeApplied = record.mayBeApplied || result.effect === "possible";

@@ -1,12 +1,11 @@
 // Moves queued requests into the broker, exactly once, by the checkpoint that `src/verbs/relay.rs` explains.
 // A batch is offered here, committed there, then confirmed here. Nothing sends its requests in between, so a tab without the engine can cancel them.
 // If the broker has no room for a request, the offer is withdrawn, and early attempts send it.
-import type { Broker } from "../../../broker/types/broker.js";
+import type { Broker } from "../../../broker/index.js";
 import { coalesced } from "../../../shared/coalesce.js";
 import { isBrokerError, shown } from "../../../shared/errors.js";
-import type { FetchHook, LastBatch, Offer } from "../../../broker/util/fetch-hooks.js";
+import type { BrokerHooks, LastBatch, Offer, Staged } from "../../../broker/add-on.js";
 import { resultOf } from "../../../shared/indexed-db.js";
-import type { Staged } from "../../../broker/util/staged.js";
 import { marksOf, queuedMark } from "../database.js";
 import { type Host, QUEUE, type Row } from "../host.js";
 import { isFailed, isLeased, LARGE_BODY, type Listed, pauseLeft, type RequestRecord, sizeOf } from "../record.js";
@@ -30,12 +29,12 @@ export class HandOver {
   readonly problems: Map<string, { key: string | null; text: string; until: number }> = new Map();
   readonly #host: Host;
   readonly #broker: Broker;
-  readonly #hook: FetchHook;
+  readonly #hook: BrokerHooks;
   readonly #pending: () => Promise<Row[]>;
   /** The revision of a batch that is confirmed. */
   #revision = 0;
 
-  constructor(host: Host, broker: Broker, hook: FetchHook, pending: () => Promise<Row[]>) {
+  constructor(host: Host, broker: Broker, hook: BrokerHooks, pending: () => Promise<Row[]>) {
     this.#host = host;
     this.#broker = broker;
     this.#hook = hook;
@@ -97,7 +96,7 @@ export class HandOver {
       await this.#pause(record);
       entries.push({ key: record.order, staged, ...failureOf(record) });
     }
-    await this.#confirm(await this.#hook.relay(revision, entries));
+    await this.#confirm(await this.#hook.relayRequests(revision, entries));
   }
 
   /** Another tab's offer may still commit. `#confirm` then removes this mark too, and `sender` waits for an early attempt's end. */

@@ -1,11 +1,9 @@
 // Opens the broker of an offline fetch, and starts sending.
-import type { ReaderPool } from "../../../broker/features/activation.js";
 import { MOST_AT_ONCE } from "../../http/gates.js";
 import { BrokerError, init, openBroker } from "../../../broker/index.js";
-import type { StoredRequest } from "../../types/http.js";
+import type { StoredRequest } from "../../../shared/types/request.js";
 import { coalesced } from "../../../shared/coalesce.js";
-import { FETCH, type FetchHook, SEND_BACKLOG, type SendBacklog } from "../../../broker/util/fetch-hooks.js";
-import { syncHookOf } from "../../../broker/util/sync-hook.js";
+import { type BrokerHooks, hooksOf } from "../../../broker/add-on.js";
 import { report } from "../../../shared/unheard.js";
 import { VERSION } from "../../util/version.js";
 import { type Engine, type Host, QUEUE, type Row } from "../host.js";
@@ -16,6 +14,7 @@ import { HandOver } from "./hand-over.js";
 import { moveOutcomes } from "./outcomes.js";
 import { reconcile } from "./reconcile.js";
 import { sender } from "./sender.js";
+import { type Backlog, withOfflineHooks } from "../../hooks.js";
 
 /** Its URL, or a function that loads it. */
 type Wasm = string | URL | (() => Promise<void>) | undefined;
@@ -35,7 +34,7 @@ async function start(host: Host, wasm: Wasm): Promise<Engine> {
   await (typeof wasm === "function" ? wasm() : init(wasm));
   const definitions = { queues: { [QUEUE]: { keepOutcomes: KEEP_OUTCOMES } } };
   const broker = await openBroker(name, { definitions, signal: closed });
-  const hook: FetchHook = Reflect.get(broker, FETCH);
+  const hook = hooksOf(broker).broker as BrokerHooks;
   await moveOutcomes(store, hook);
   const pending = coalesced(hook.pendingReader<StoredRequest>(QUEUE));
   const handOver = new HandOver(host, broker, hook, pending);
@@ -47,12 +46,9 @@ async function start(host: Host, wasm: Wasm): Promise<Engine> {
     // As with plain `fetch`, a refused request does not stop the later ones.
     recoverability: { finally: "error-queue" },
     signal: closed,
-  }) as ReaderPool;
+  });
   // A server-rendered site loads a page after each sign-in, for which forms may be waiting.
-  if (host.settings.forms && globalThis.document)
-    await syncHookOf(broker)
-      ?.resume()
-      .catch(() => {});
+  if (host.settings.forms && globalThis.document) await hook.resume().catch(() => {});
   if (host.settings.forms && !globalThis.document) announceWorkerEngine(host, activation.done);
   // The host opens another broker when this one has closed.
   activation.done.finally(() => broker.close()).catch(() => {});
@@ -73,11 +69,11 @@ async function start(host: Host, wasm: Wasm): Promise<Engine> {
 
   /** Whether the current `sync` event ends the back-offs. */
   let isRetryEvent = true;
-  const sendBacklog: SendBacklog = async (signal, endsWaits) => {
+  const send: Backlog["send"] = async (signal, endsWaits) => {
     isRetryEvent = endsWaits;
     return (await host.sendAll(signal, true)).filter((record) => !isFailed(record)).length;
   };
-  Reflect.set(broker, SEND_BACKLOG, sendBacklog);
+  withOfflineHooks(broker, { backlog: { send } });
 
   /** A message without a record was cancelled during its hand-over, or the application has enqueued it. */
   const cancelOrAdopt = async (ids: Set<string>): Promise<void> => {
@@ -107,17 +103,17 @@ async function start(host: Host, wasm: Wasm): Promise<Engine> {
     },
     async idle(): Promise<boolean> {
       await handOver.run();
-      await activation.idleHere();
+      await hook.idleHere(activation);
       return !canAnyGo(await pending());
     },
     async endWaits(signal, keepsPauses): Promise<void> {
       await handOver.run();
       // A stored answer may begin a wait, so it is judged first.
-      if (store.cache.records.some(({ answer }) => answer)) await activation.idleHere();
+      if (store.cache.records.some(({ answer }) => answer)) await hook.idleHere(activation);
       // After the signal, this could end a pause that the server has asked for since.
       if (signal.aborted) return;
       if (!keepsPauses) await broker.retryNow(QUEUE, { state: "retrying" });
-      else if (isRetryEvent) await syncHookOf(broker)?.resume();
+      else if (isRetryEvent) await hook.resume();
     },
     async retry(filter): Promise<number> {
       await handOver.run();

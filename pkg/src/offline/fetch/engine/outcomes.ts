@@ -1,7 +1,7 @@
 // Gives the broker the outcomes of the requests that were done or cancelled without it.
 import { readResult, withoutBody } from "../../http/result.js";
 import { fromStoredResponse } from "../../http/stored-answer.js";
-import type { EarlyOutcome, FetchHook } from "../../../broker/util/fetch-hooks.js";
+import type { BrokerHooks, EarlyOutcome } from "../../../broker/add-on.js";
 import { resultOf } from "../../../shared/indexed-db.js";
 import { QUEUE } from "../host.js";
 import type { Done } from "../record.js";
@@ -10,7 +10,7 @@ import type { RequestStore } from "../store.js";
 const BATCH = 64;
 
 /** Never rejects, so that it holds up no request. */
-export async function moveOutcomes({ database }: RequestStore, hook: FetchHook): Promise<void> {
+export async function moveOutcomes({ database }: RequestStore, hook: BrokerHooks): Promise<void> {
   try {
     for (;;) {
       const batch = await database.transact("readonly", ({ done }) => resultOf<Done[]>(done.getAll(null, BATCH)));

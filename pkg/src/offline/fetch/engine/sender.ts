@@ -1,20 +1,16 @@
 // The handler of the queue: `replay`, with a check before each attempt, and with the answers that the entry has stored.
 import { type BeforeAttempt, replayWith } from "../../http/replay.js";
-import { RetryLater } from "../../../broker/index.js";
-import type { Handler } from "../../../broker/types/activation.js";
-import type { Broker } from "../../../broker/types/broker.js";
-import type { StoredRequest } from "../../types/http.js";
-import type { Message } from "../../../broker/types/messages.js";
+import { type Broker, type Handler, type Message, RetryLater } from "../../../broker/index.js";
+import type { StoredRequest } from "../../../shared/types/request.js";
 import { shown } from "../../../shared/errors.js";
-import { IS_CURRENT } from "../../../broker/util/fetch-hooks.js";
-import { SIGNED_OUT } from "../../util/forms-hook.js";
-import { notYet, withReason } from "../../../broker/util/reasons.js";
+import { notYet, SIGNED_OUT, withReason } from "../../util/failures.js";
 import { POLL } from "../cache.js";
 import type { Host, Row } from "../host.js";
 import { isFailed, isLeased, retried } from "../record.js";
 import { supersede } from "../supersede.js";
 import type { HandOver } from "./hand-over.js";
 import { change } from "./reconcile.js";
+import { offlineHooksOf } from "../../hooks.js";
 
 export function sender(
   host: Host,
@@ -28,7 +24,7 @@ export function sender(
   const judged = new Set<string>();
 
   const checkUser = async (): Promise<void> => {
-    if ((await store.isSignedOut()) || (await Reflect.get(broker, IS_CURRENT)?.()) === false)
+    if ((await store.isSignedOut()) || (await offlineHooksOf(broker).backlog?.isCurrent?.()) === false)
       throw notYet("signIn", SIGNED_OUT, POLL);
   };
 
