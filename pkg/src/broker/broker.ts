@@ -38,24 +38,27 @@ import { onTrap, terminated } from "./wasm/trap.js";
 import { allMade, nextTurn } from "./util/turns.js";
 import { outsideAngular } from "../shared/zones.js";
 import type { Activation, ActivationOptions, Handler } from "./types/activation.js";
-import type { Broker, Transaction, Views } from "./types/broker.js";
+import type { Broker, Transaction } from "./types/broker.js";
 import type { Definitions, QueueOptions, ServiceChange } from "./types/definitions.js";
 import type { DelayedMessages } from "./types/delayed.js";
 import type { Delivery, Route } from "./types/transmission.js";
-import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedFilter, Message, QueueInfo, RowFilter, PendingRows, Rows } from "./types/messages.js";
+import type { FailedFilter, Message } from "./types/messages.js";
 import type { Relay, RelaySource } from "./types/outbox.js";
-import type { Outcome, OutcomeFilter } from "./types/outcomes.js";
+import type { Outcome } from "./types/outcomes.js";
 import type { PendingFilter } from "./types/pending.js";
-import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, Instant, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "./types/verbs.js";
+import type { BeginDialog, Instant, MessageId, SendOptions } from "./types/verbs.js";
 import { Users } from "./client/users.js";
 import { bodyKey } from "./client/validation.js";
-import { VerbCalls, VERBS } from "./client/verbs.js";
-import { ViewCalls } from "./client/views.js";
+import { forward } from "./client/forward.js";
+import { type ForwardedVerbs, VERB_NAMES, VerbCalls, VERBS } from "./client/verbs.js";
+import { type ForwardedViews, VIEW_NAMES, ViewCalls } from "./client/views.js";
 import type { Hooks } from "./hooks/hooks.js";
 import { brokerHooks } from "./features/hooks.js";
 
 // The import must work where there is neither (on a server); opening a broker needs both.
 const Target = (globalThis.EventTarget ?? Object) as typeof EventTarget;
+
+export interface PocketBroker extends ForwardedVerbs, ForwardedViews {}
 
 /** A broker of its own over the context's one connection. */
 export class PocketBroker extends Target implements Broker {
@@ -115,6 +118,7 @@ export class PocketBroker extends Target implements Broker {
     this.#stopResuming = onResume(() => safely(() => openRaw(core).resumeQueues([]).catch(() => {})));
     onTrap.add(this.#terminate);
     core.hints.opened();
+    if (!("send" in this)) PocketBroker.#forward();
     bindMembers(this);
     refuseClone(this);
   }
@@ -335,38 +339,17 @@ export class PocketBroker extends Target implements Broker {
     fire(this, "close", { reason: this.#core.closed ?? "closed" });
   }
 
-  beginDialog(options: BeginDialog): Promise<Conversation> { return this.#verbs.beginDialog(options); }
-  send(to: ConversationRef, messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId>;
-  send(to: readonly ConversationRef[], messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId[]>;
-  send(to: any, messageType: string, body?: unknown, options?: SendOptions): Promise<any> { return this.#verbs.send(to, messageType, body, options); }
-  sendMany(to: ConversationRef, messages: readonly OutgoingMessage[], options?: Omit<SendOptions, "headers">): Promise<MessageId[]> { return this.#verbs.sendMany(to, messages, options); }
-  enqueue(queue: string, body?: unknown, options?: EnqueueOptions): Promise<MessageId> { return this.#verbs.enqueue(queue, body, options); }
-  enqueueMany(queue: string, bodies: readonly unknown[], options?: Omit<EnqueueOptions, "dedupeId">): Promise<MessageId[]> { return this.#verbs.enqueueMany(queue, bodies, options); }
-  receive<B = any>(queue: string, options?: ReceiveOptions): Promise<Message<B>[]> { return this.#verbs.receive<B>(queue, options); }
-  beginConversationTimer(conversation: ConversationRef, timeout: number | null, options?: TimerOptions): Promise<void> { return this.#verbs.beginConversationTimer(conversation, timeout, options); }
-  moveConversation(conversation: ConversationRef, to: GroupRef): Promise<void> { return this.#verbs.moveConversation(conversation, to); }
-  endConversation(conversation: ConversationRef, options?: EndOptions): Promise<EndResult> { return this.#verbs.endConversation(conversation, options); }
-  getGroupState<T = any>(group: GroupRef): Promise<T | undefined> { return this.#verbs.getGroupState<T>(group); }
-  setGroupState(group: GroupRef, state: unknown): Promise<void> { return this.#verbs.setGroupState(group, state); }
+  static #forward(): void {
+    forward(PocketBroker, VERB_NAMES, (broker) => broker.#verbs);
+    forward(PocketBroker, VIEW_NAMES, (broker) => broker.#read());
+  }
 
   #read(): ViewCalls {
     noteRead(this.name);
     return this.#views;
   }
 
-  select<B = any>(queue: string, filter?: RowFilter): Rows<Message<B>> { return this.#read().select<B>(queue, filter); }
-  count(queue: string, filter?: RowFilter): Promise<number> { return this.#read().count(queue, filter); }
-  pending(queue: string, filter?: PendingFilter): PendingRows<any> { return this.#read().pending(queue, filter); }
-  outcomes<R>(queue: string, filter?: OutcomeFilter): Rows<Outcome<R>> { return this.#read().outcomes<R>(queue, filter); }
-  queues(): Promise<QueueInfo[]> { return this.#read().queues(); }
-  conversation(conversation: ConversationRef): ReturnType<Views["conversation"]> { return this.#read().conversation(conversation); }
-  conversations(filter?: Parameters<Views["conversations"]>[0]): Rows<ConversationEndpoint> { return this.#read().conversations(filter); }
-  groups(filter?: Parameters<Views["groups"]>[0]): Rows<ConversationGroup> { return this.#read().groups(filter); }
-  stats(): Promise<BrokerStats> { return this.#read().stats(); }
-  transmissionQueue(filter?: Parameters<Views["transmissionQueue"]>[0]): ReturnType<Views["transmissionQueue"]> { return this.#read().transmissionQueue(filter); }
-  failed(filter?: Parameters<Views["failed"]>[0]): ReturnType<Views["failed"]> { return this.#read().failed(filter); }
   get delayed(): DelayedMessages { return new DelayedCalls(this.#read(), this.#verbs); }
-  archive(filter?: Parameters<Views["archive"]>[0]): ReturnType<Views["archive"]> { return this.#read().archive(filter); }
 
   [asyncDispose](): Promise<void> { return this.close(); }
   get [Symbol.toStringTag](): string { return "Broker"; }

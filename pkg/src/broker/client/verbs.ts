@@ -13,8 +13,9 @@ import { receivedMessages } from "./message-array.js";
 import { checkSameInput, type StoredInput } from "./run-input.js";
 import { idText, idTexts } from "../body/messages.js";
 import { dialogOptions, endOptions, enqueueOptions, groupOptions, outgoing, receiveOptions, receiveOwnOptions, sendManyOptions, sendOptions, timerOptions, timerTimeout, type Enqueuing, type Receiving } from "./outgoing.js";
-import type { Plan } from "../wasm/generated.js";
-import type { Batch, Page, RawBroker, RawFilter, RawTransaction, RawVerbs } from "../wasm/raw.js";
+import type { None, Options, Passed } from "../wasm/checks.js";
+import type * as Rust from "../wasm/generated.js";
+import type { Batch, Page, RawBroker, RawEnqueue, RawFilter, RawTransaction, RawVerbs } from "../wasm/raw.js";
 import { conversationHandle, groupOrHandle } from "./refs.js";
 import type { Message, Rows } from "../types/messages.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions, Verbs } from "../types/verbs.js";
@@ -56,6 +57,12 @@ export interface Route {
 
 /** How a saga reaches the verbs of a broker or a transaction. */
 export const VERBS: unique symbol = Symbol();
+
+/** The methods of `VerbCalls` that a broker and a transaction both have. */
+export const VERB_NAMES = [
+  "beginDialog", "send", "sendMany", "enqueue", "enqueueMany", "receive", "beginConversationTimer", "moveConversation", "endConversation", "getGroupState", "setGroupState",
+] as const;
+export type ForwardedVerbs = Pick<VerbCalls, (typeof VERB_NAMES)[number]>;
 
 const first = (ids: Uint8Array): string => idText(ids, 0);
 
@@ -260,7 +267,7 @@ export class VerbCalls implements Verbs {
     });
   }
 
-  startRun(saga: string, id: string, input: unknown, plan: Plan): Promise<boolean> {
+  startRun(saga: string, id: string, input: unknown, plan: Rust.Plan): Promise<boolean> {
     return this.#call(() => {
       const target = this.#route.target();
       const taken: Body = takeBody(this.#route.core, input, "input");
@@ -308,3 +315,14 @@ export async function decodedState({ codec }: Core, { value, packing }: { value:
   const state = await codec?.row(stored) ?? stored;
   return unpack(state.body, state.packing);
 }
+
+/** Fails to compile if the options or the result of a verb differ from those of Rust. @internal */
+export type Checks = [
+  None<Options<Omit<SendOptions, "headers" | "signal">, Rust.RawWhen>>,
+  None<Options<Omit<EnqueueOptions, "headers" | "signal">, RawEnqueue>>,
+  None<Options<Omit<ReceiveOptions, "signal"> & { activated?: boolean }, Rust.ReceiveOptions>>,
+  None<Options<BeginDialog, Rust.BeginDialog>>,
+  None<Passed<EndOptions, Omit<Rust.EndOptions, "automatic" | "request">>>,
+  None<Passed<NonNullable<EndOptions["error"]>, Rust.EndError>>,
+  None<Passed<Rust.EndResult, EndResult>>,
+];

@@ -42,6 +42,12 @@ function isMeant(row: FailedMessage, { messageId, failedQueue, failedBefore }: R
 /** The key of a transaction's own views. */
 export const VIEWS: unique symbol = Symbol();
 
+/** The methods of `ViewCalls` that a broker and a transaction both have. */
+export const VIEW_NAMES = [
+  "select", "count", "pending", "outcomes", "queues", "conversation", "conversations", "groups", "stats", "transmissionQueue", "failed", "archive",
+] as const;
+export type ForwardedViews = Pick<ViewCalls, (typeof VIEW_NAMES)[number]>;
+
 /** The views of a Broker and of its transactions. */
 export class ViewCalls implements Omit<Views, "delayed"> {
   /** What conversations that are looked up here speak through. */

@@ -1,4 +1,4 @@
-// Compares the types that are written by hand with those of Rust. Only tsc reads this file.
+// Compares the types that are written by hand with those of Rust. Only tsc reads this file. client/verbs.ts has the checks of its verbs.
 // An assignment ignores surplus fields, so without it a renamed optional field would be dropped silently.
 import type { Recoverability } from "../types/activation.js";
 import type { Broker, OpenOptions } from "../types/broker.js";
@@ -9,7 +9,6 @@ import type * as Messages from "../types/messages.js";
 import type { OutcomeFilter } from "../types/outcomes.js";
 import type { PendingFilter, PendingMessage } from "../types/pending.js";
 import type { Acknowledgement, Delivery, MessageEnvelope } from "../types/transmission.js";
-import type * as Verbs from "../types/verbs.js";
 import type { FailureHeaders } from "../hooks/attempts.js";
 import type { BrokerError } from "../../shared/errors.js";
 import type * as Rust from "./generated.js";
@@ -17,14 +16,17 @@ import type * as Raw from "./raw.js";
 
 /** Fails to compile unless its argument is `never`. The compiler's message names what differs. */
 declare function none<_Difference extends never>(): void;
+/** The same as a type, for a file that is bundled. */
+export type None<Difference extends never> = Difference;
 
 type Different<A, B> = Exclude<A, B> | Exclude<B, A>;
 type Keys<T> = T extends unknown ? keyof T : never;
 type RequiredKeys<T> = { [K in keyof T]-?: T extends Record<K, unknown> ? K : never }[keyof T];
 /** The fields that only one side has, and those that Rust requires although they may be left out. */
-type Options<Given, Read> = Different<Keys<Given>, Keys<Read>> | Exclude<RequiredKeys<Read>, RequiredKeys<Given>>;
+export type Options<Given, Read> =
+  Different<Keys<Given>, Keys<Read>> | Exclude<RequiredKeys<Read>, RequiredKeys<Given>>;
 /** The fields that only one side has, and `From` if it is not assignable to `To`. */
-type Passed<From, To> = Different<Keys<From>, Keys<To>> | Exclude<From, To>;
+export type Passed<From, To> = Different<Keys<From>, Keys<To>> | Exclude<From, To>;
 type Filter<View extends "archive" | "conversations"> = NonNullable<Parameters<Broker[View]>[0]>;
 
 none<Different<BrokerErrorCode, Rust.ErrorCode>>();
@@ -34,10 +36,6 @@ none<Different<PendingMessage["state"], Rust.PendingState>>();
 none<Different<TransactionMode, Rust.TransactionMode>>();
 
 // Public options. client/ converts their values, which the compiler checks there.
-none<Options<Omit<Verbs.SendOptions, "headers" | "signal">, Rust.RawWhen>>();
-none<Options<Omit<Verbs.EnqueueOptions, "headers" | "signal">, Raw.RawEnqueue>>();
-none<Options<Omit<Verbs.ReceiveOptions, "signal"> & { activated?: boolean }, Rust.ReceiveOptions>>();
-none<Options<Verbs.BeginDialog, Rust.BeginDialog>>();
 none<Options<Definitions, Rust.Definitions>>();
 none<Options<QueueOptions & Extract<QueueOptions["retention"], object>, Raw.RawQueueOptions>>();
 none<Options<Omit<ServiceOptions, "initiates">, Rust.ServiceOptions>>();
@@ -50,8 +48,6 @@ none<Options<OutcomeFilter, Rust.PendingFilter>>();
 none<Options<DelayedFilter, Rust.DelayedFilter>>();
 
 // Inputs that reach Rust unchanged.
-none<Passed<Verbs.EndOptions, Omit<Rust.EndOptions, "automatic" | "request">>>();
-none<Passed<NonNullable<Verbs.EndOptions["error"]>, Rust.EndError>>();
 none<Passed<PriorityRule, Rust.PriorityRule>>();
 none<Passed<Recoverability, Rust.RawRecoverability>>();
 none<Passed<Omit<DelayedDeliverySettings, "store">, Rust.DelayedSettings>>();
@@ -73,7 +69,6 @@ none<Exclude<"after", keyof Rust.RawFailure>>();
 none<Exclude<"problem", keyof Rust.RawReply>>();
 
 // Results that reach the application unchanged.
-none<Passed<Rust.EndResult, Verbs.EndResult>>();
 none<Passed<Rust.Transmitted, Awaited<ReturnType<Broker["transmit"]>>>>();
 none<Passed<Rust.ConversationGroup, Messages.ConversationGroup>>();
 none<Passed<Rust.QueueInfo, Omit<Messages.QueueInfo, "readers">>>();
