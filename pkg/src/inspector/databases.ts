@@ -1,6 +1,6 @@
 // Finds brokers among the origin's databases without creating, upgrading or reading any of them.
 import { BrokerError, openBroker, type Broker } from "../broker/index.js";
-import { openExisting as openIfThere } from "../shared/open-existing.js";
+import { openExisting as openIfThere } from "../shared/opening.js";
 import { within } from "../shared/waiting.js";
 
 /** Object stores that every version of the schema has (src/store/schema.rs). */

@@ -6,8 +6,6 @@ import { type BrokerIdentity, HintChannel } from "./hints/channel.js";
 import { ProgressReports, type Report } from "./hints/progress.js";
 import { type Stall, Stalls } from "./hints/stalls.js";
 
-export { EMPTY_NOTICE } from "./hints/channel.js";
-
 /** Messages that a transaction keeps for so many milliseconds are announced as running. Live views would hardly show quicker ones. */
 export const NOTICEABLE = 50;
 

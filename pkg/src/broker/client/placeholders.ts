@@ -2,7 +2,7 @@
 import { AS_IS } from "../body/blobs.js";
 import type { RelaySource } from "../types/outbox.js";
 import { completion, resultOf } from "../../shared/indexed-db.js";
-import { openExisting } from "../../shared/open-existing.js";
+import { openExisting } from "../../shared/opening.js";
 import type { Staged, StagedValue } from "../util/staged.js";
 import { waiting } from "../util/reasons.js";
 import type { Batch, RawPending } from "../wasm/raw.js";

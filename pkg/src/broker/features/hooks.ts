@@ -72,7 +72,7 @@ export function brokerHooks(
       broadcast(`pocket-broker:${core.name}`, { ...EMPTY_NOTICE, inspect: true } satisfies Notice);
     },
     onReport(listener, signal): void {
-      const channel = reportChannel(instanceId);
+      const channel = new BroadcastChannel(reportChannel(instanceId));
       channel.onmessage = ({ data }): void => listener(data);
       signal.addEventListener("abort", () => channel.close());
     },

@@ -9,7 +9,7 @@ import { sleep } from "../../shared/waiting.js";
 import { outsideAngular } from "../../shared/zones.js";
 import type { Token } from "../wasm/raw.js";
 import { resultOf } from "../../shared/indexed-db.js";
-import { openExisting } from "../../shared/open-existing.js";
+import { openExisting } from "../../shared/opening.js";
 import { POLL, type Waiter, waitFor } from "./wait-for.js";
 import { fetchDatabase } from "../../shared/databases.js";
 import type { EarlyOutcome } from "../hooks/hooks.js";

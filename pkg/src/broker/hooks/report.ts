@@ -1,5 +1,6 @@
 // Counters, readers and circuit breakers live in each Broker's memory, so an inspector has to ask every Broker for them.
 // It asks on the channel that carries commit notices: a Broker that nobody inspects opens and sends nothing extra.
+import { broadcast } from "../../shared/broadcast.js";
 import type { BrokerStats } from "../types/messages.js";
 
 /** What one Broker tells an inspector. */
@@ -33,7 +34,7 @@ export interface Drop {
   serviceContractName?: string | undefined;
 }
 
-export const reportChannel = (instanceId: string) => new BroadcastChannel(`pocket-broker-reports:${instanceId}`);
+export const reportChannel = (instanceId: string): string => `pocket-broker-reports:${instanceId}`;
 
 /** An inspector that has not asked for this many milliseconds is taken to be gone. */
 const WATCHED_FOR = 5_000;
@@ -74,10 +75,7 @@ export class Reporter {
   async send(isLast: boolean): Promise<void> {
     this.#askedAt = Date.now();
     try {
-      const report = await this.read(isLast);
-      const channel = reportChannel(this.#instanceId);
-      channel.postMessage(report);
-      channel.close();
+      broadcast(reportChannel(this.#instanceId), await this.read(isLast));
     } catch {
       // Being inspected must not cause errors in the application. The counters are cumulative: the next report catches up.
     }

@@ -1,4 +1,5 @@
 // Tells brokers of staged records and of new sources. `src/outbox/wakes.rs` is the other end.
+import { broadcast } from "../../shared/broadcast.js";
 import { safely } from "../../shared/errors.js";
 import { openDatabase } from "../../shared/opening.js";
 import { CHANNEL, OUTBOX_STORE, outboxDatabase, type StagedValue, stagingObservers } from "../util/staged.js";
@@ -19,7 +20,7 @@ export function takePlace({ pocketBroker }: StagedValue, broker?: string): void 
 export async function register(broker: string): Promise<void> {
   const source = JSON.stringify([outboxDatabase(broker), OUTBOX_STORE]);
   // `released` makes older builds pass the message to no listener.
-  postOnce(`pocket-broker:${broker}`, { source, released: true });
+  safely(() => broadcast(`pocket-broker:${broker}`, { source, released: true }));
   const database = await openDatabase(broker, ({ transaction }): void => transaction?.abort());
   try {
     // It throws unless this is a broker's database.
@@ -44,14 +45,5 @@ function post(): void {
   postedAt = Date.now();
   safely(() => clearTimeout(timer));
   timer = undefined;
-  postOnce(CHANNEL, 0);
-}
-
-/** The channel is closed at once: an open one would keep Node running, and a message on it would evict the page from the back/forward cache. */
-function postOnce(name: string, message: unknown): void {
-  safely((): void => {
-    const channel = new BroadcastChannel(name);
-    channel.postMessage(message);
-    channel.close();
-  });
+  safely(() => broadcast(CHANNEL, 0));
 }
