@@ -182,7 +182,7 @@ test-faults: build ## the whole fault matrix in BROWSER=chromium|firefox|webkit 
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js $(or $(BROWSER),chromium)
 	@$(VERSIONS)
-	WHOLE=1 BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/resilience/fault-matrix*.test.mjs
+	WHOLE=1 BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/broker/resilience/fault-matrix*.test.mjs
 
 NODE_TEST := node --test --test-concurrency=2 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
 	--test-reporter=./tests/packaging/support/count.mjs --test-reporter-destination=stdout

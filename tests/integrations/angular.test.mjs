@@ -1,4 +1,4 @@
-// The Angular app of examples/angular, with zone.js and Angular's service worker. tests/js/addons/zones.test.mjs has the details of zones.
+// The Angular app of examples/angular, with zone.js and Angular's service worker. tests/js/broker/api/zones.test.mjs has the details of zones.
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-// `pocket-broker/fetch` in a page and a worker that vite-plugin-pwa builds. tests/js/fetch/fetch-sync.test.mjs has the details of the events.
+// `pocket-broker/fetch` in a page and a worker that vite-plugin-pwa builds. tests/js/offline/fetch/fetch-sync.test.mjs has the details of the events.
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";

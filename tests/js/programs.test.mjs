@@ -35,12 +35,12 @@ test("a browser is found on PATH under a usual name, or by the name or path in i
 });
 
 test("files whose browser or server is missing are left out and named", () => {
-  const files = ["api/send.test.mjs", "transports/nats.test.mjs"];
+  const files = ["broker/api/send.test.mjs", "nats/nats.test.mjs"];
   const suites = ["chromium", "firefox"].map((browser) => ({ browser, files }));
   assert.deepEqual(
     runnableOf(suites, (program) => program === "firefox"),
     {
-      runnable: [{ browser: "firefox", files: ["api/send.test.mjs"] }],
+      runnable: [{ browser: "firefox", files: ["broker/api/send.test.mjs"] }],
       omitted: [
         "tests/js with chromium, which is not installed: send, nats",
         "tests/js with nats, which is not installed: nats",

@@ -1,4 +1,4 @@
-//! The upgrade from format 1. `tests/js/resilience` opens databases that the released build wrote.
+//! The upgrade from format 1. `tests/js/broker/resilience` opens databases that the released build wrote.
 
 use pocket_broker::engine::body::Value;
 use pocket_broker::engine::error::{Error, ErrorCode};

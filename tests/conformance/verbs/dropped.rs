@@ -206,7 +206,7 @@ async fn d13_many_dropped_messages_have_a_bounded_number_of_reports(shop: &Shop)
 async fn d13_an_end_whose_archive_does_not_fit_frees_the_space_first(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send_large(&dialog.initiator, "m2").await;
-    // IndexedDB has a reserve to release first. tests/js/resilience has its real quota.
+    // IndexedDB has a reserve to release first. tests/js/broker/resilience has its real quota.
     if shop.store.has_quota() {
         return;
     }

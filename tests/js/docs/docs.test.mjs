@@ -98,8 +98,8 @@ test("a block that nothing runs is noticed, and so is an excerpt that has drifte
     ["    indented()", /no test runs/],
     ["- item\n\n  ~~~sh\n  make nothing\n  ~~~", /no test runs/],
     ["<!-- skip -->\n~~~js\n1\n~~~", /no test runs/],
-    [excerpt(`${file}, run by: tests/js/addons/service-worker.test.mjs`, "other()"), /differs/],
-    [excerpt(`${file}, run by: tests/js/api/send.test.mjs`, read(file)), /does not mention/],
+    [excerpt(`${file}, run by: tests/js/offline/service-worker/service-worker.test.mjs`, "other()"), /differs/],
+    [excerpt(`${file}, run by: tests/js/broker/api/send.test.mjs`, read(file)), /does not mention/],
     [excerpt(file, read(file)), /is not a test/],
     ["<!-- starts: examples/notes, run by: tests/packaging/rust.test.mjs -->\n~~~sh\nnpm start\n~~~", /does not mention/],
   ]) assert.match(plan(page).problems.join(), problem, page);

@@ -1,0 +1,71 @@
+/** What the package adds to the engine's costs: activations, requests, watches and tabs. tests/conformance/cost has the engine's calls. */
+import assert from "node:assert/strict";
+import { withPages } from "../../fixtures/harness.mjs";
+import { onlyInTestAll } from "../../support/quick.mjs";
+
+const costOf = async (_h, _pb, [name, count]) => (await import("/fixtures/app-costs.mjs")).costOf(name, count);
+
+withPages(
+  "the work of an app costs the same beside ten times as much of something else",
+  1,
+  async ([page], context) => {
+    for (const name of await page.step(async () => Object.keys((await import("/fixtures/app-costs.mjs")).ROWS))) {
+      await context.test(name, async () => {
+        const [few, many] = [await page.step(costOf, [name, 4]), await page.step(costOf, [name, 40])];
+        assert.ok(few > 0 && many <= 1.5 * few, `${few} storage transactions, then ${many}`);
+      });
+    }
+  },
+);
+
+withPages("a slow query is not read again after each commit of a drain, and shows its end", 1, async ([page]) => {
+  const reads = await page.step(async (h, { watch }) => {
+    const broker = await h.open({ definitions: { queues: { q: {} } }, durability: "relaxed" });
+    await broker.enqueueMany("q", Array(300).fill(0));
+    let count = 0;
+    const live = watch(broker, async (views) => {
+      count += 1;
+      return (await views.select("q").toArray()).length;
+    });
+    h.afterwards(live.subscribe(() => {}));
+    await broker.drain("q", () => {});
+    await h.until(() => live.getSnapshot() === 0, "the empty queue");
+    return count;
+  });
+  assert.ok(reads < 100, `${reads} reads`);
+});
+
+withPages(
+  "tabs with quick handlers do not ask for each other's locks",
+  3,
+  async (pages) => {
+    const [name, keys] = [`tabs-${Math.random()}`, 900];
+    for (const page of pages) {
+      await page.step(async (h, _, name) => {
+        h.state.broker = await h.open({ definitions: { queues: { q: {} } }, durability: "relaxed" }, name);
+      }, name);
+    }
+    await pages[0].step(async (h, _, keys) => {
+      await Promise.all(Array.from({ length: keys }, (_, key) => h.state.broker.enqueue("q", key, { key })));
+    }, keys);
+    const drain = async (h) => {
+      let requests = 0;
+      h.patch(
+        LockManager.prototype,
+        "request",
+        (original) =>
+          function (...args) {
+            requests += 1;
+            return original.apply(this, args);
+          },
+      );
+      const { handled } = await h.state.broker.drain("q", () => {});
+      return { handled, requests };
+    };
+    const results = await Promise.all(pages.map((page) => page.step(drain)));
+    const total = (field) => results.reduce((sum, result) => sum + result[field], 0);
+    assert.equal(total("handled"), keys);
+    assert.ok(total("requests") < 2 * keys, JSON.stringify(results));
+  },
+  { skip: onlyInTestAll },
+);
