@@ -37,7 +37,7 @@ export async function writeTypeDoc() {
     groupOrder: ["Functions", "Classes", "Variables", "Interfaces", "*"],
   });
   const project = await typedoc.convert();
-  for (const { name, module } of ENTRIES) project.children.find((child) => child.name === module).name = name;
+  for (const { name, module } of ENTRIES) project.children.find((child) => child.name === module.replace(/\/index$/, "")).name = name;
   typedoc.validate(project);
   await typedoc.generateOutputs(project);
   if (typedoc.logger.hasErrors() || typedoc.logger.hasWarnings()) throw new Error("TypeDoc reported the problems above.");
