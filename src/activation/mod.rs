@@ -55,7 +55,7 @@ pub(crate) struct Settings {
 }
 
 /// Decides what an attempt means in a queue whose rows are its own, as a saga's are.
-pub(crate) trait QueueOwner: fmt::Debug {
+pub(crate) trait QueueOwner {
     fn attach(&self) -> Attach;
 
     /// In place of a call of the handler. It may make one, with a task.
@@ -63,6 +63,12 @@ pub(crate) trait QueueOwner: fmt::Debug {
 
     /// A commit of any context has changed these subjects of the queue.
     fn notified(&self, host: &Host, subjects: &Subjects);
+}
+
+impl fmt::Debug for dyn QueueOwner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("QueueOwner")
+    }
 }
 
 /// What follows a failure.

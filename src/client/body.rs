@@ -15,7 +15,7 @@ use super::variant;
 use crate::base::{Body, ErrorCode, Ids, Value};
 use crate::model::{DEFAULT, OutgoingMessage};
 
-/// The packings of the npm package that Rust can read: see `pkg/src/body/blobs.ts`.
+/// The packings of the npm package that Rust can read: see `pkg/src/broker/body/blobs.ts`.
 const AS_IS: u32 = 0;
 const WITH_BYTES: u32 = 1;
 

@@ -187,7 +187,7 @@ impl Conversation {
     }
 }
 
-/// The subject of the notification that a run has ended or is stuck. The package's `features/saga/results.ts` knows it too.
+/// The subject of the notification that a run has ended or is stuck. `pkg/src/broker/features/saga/results.ts` knows it too.
 pub(crate) fn result_subject(id: &str) -> Rc<str> {
     format!("result:{id}").into()
 }

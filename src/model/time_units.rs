@@ -1,5 +1,5 @@
 //! Refuses times that can only be mistakes: an instant in the wrong unit, or an instant and a duration mixed up.
-//! `pkg/src/util/instant.ts` has the same test for the durations that never reach the engine.
+//! `pkg/src/shared/instant.ts` has the same test for the durations that never reach the engine.
 
 use std::ops::Range;
 

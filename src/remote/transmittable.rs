@@ -4,7 +4,6 @@ use crate::base::Result;
 use crate::model::{OutgoingEntry, Services};
 use crate::store::StoreName;
 use crate::views::{View, Viewpoint};
-use crate::work::{VerbResult, Work};
 
 /// The conversations per read phase.
 const PAGE: usize = 64;

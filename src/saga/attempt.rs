@@ -54,7 +54,6 @@ pub(crate) fn settings(name: Rc<str>, steps: Vec<PlannedStep>, max_readers: Opti
 }
 
 /// The owner of a saga's queue.
-#[derive(Debug)]
 struct Steps {
     /// Those that this release has.
     release: Vec<PlannedStep>,

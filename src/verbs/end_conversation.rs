@@ -25,7 +25,7 @@ use crate::work::{Needs, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work};
 /// The longest description of an error, in code points.
 const MAX_DESCRIPTION: usize = 3_000;
 
-/// The header of the EndDialog that `request` sends. pkg/src/util/automatic-end.ts reads it.
+/// The header of the EndDialog that `request` sends. pkg/src/broker/hooks/automatic-end.ts reads it.
 const ENDS_REQUEST: &str = "EndsRequest";
 
 /// The options of END.
@@ -64,6 +64,7 @@ pub struct EndResult {
 }
 
 /// END of the endpoint with a handle.
+#[derive(Debug)]
 pub(crate) struct End {
     pub(crate) handle: Rc<str>,
     pub(crate) options: EndOptions,

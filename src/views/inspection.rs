@@ -12,7 +12,6 @@ use crate::base::{Body, Decoded, EndpointId, Instant, Result, Role};
 use crate::model::message::count;
 use crate::model::{Conversation, Retry, System};
 use crate::rules::membership;
-use crate::runtime::core::Core;
 use crate::verbs::unrouted;
 use crate::work::{VerbResult, Work, for_all, pass_over};
 

@@ -1,4 +1,4 @@
-//! `RawActivation`, and the package's handlers as an [`activation::Handler`](Handler). `pkg/src/wasm/raw.ts` has the types
+//! `RawActivation`, and the package's handlers as an [`activation::Handler`](Handler). `pkg/src/broker/wasm/raw.ts` has the types
 //! of the callbacks and their results. A handler gets only the messages that its broker's own definitions have.
 
 use std::any::Any;

@@ -6,11 +6,11 @@
 //! - Methods take `&self` and return promises that own what they need, so calls may overlap and an object may be freed
 //!   at any time. No `RefCell` borrow lives across an await.
 //! - Options, definitions and results cross through serde (`web::convert`). `tests/boundary.rs` generates their
-//!   TypeScript types. The signatures of the methods outside the table are written by hand in `pkg/src/wasm/raw.ts`.
+//!   TypeScript types. The signatures of the methods outside the table are written by hand in `pkg/src/broker/wasm/raw.ts`.
 //! - No application code runs inside a call, except a test clock's `now` and the abort listeners of an abandoned call.
 //!   Both run outside any `RefCell` borrow.
 //! - The package validates and clones bodies. They cross as `JsValue` and are never converted to Rust values.
-//! - The garbage collector can't see a cycle through wasm memory, so `pkg/src/wasm/release.ts` frees a `RawBroker` when it
+//! - The garbage collector can't see a cycle through wasm memory, so `pkg/src/broker/wasm/release.ts` frees a `RawBroker` when it
 //!   has closed and a `RawTransaction` when it has ended.
 
 mod activation;

@@ -1,4 +1,4 @@
-//! Turns the results of verbs and views into the plain objects of `pkg/src/wasm/raw.ts`.
+//! Turns the results of verbs and views into the plain objects of `pkg/src/broker/wasm/raw.ts`.
 
 use serde::Serialize;
 use uuid::Uuid;

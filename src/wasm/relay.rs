@@ -20,7 +20,7 @@ use crate::outbox::verb::{Origin, Relay, Relayed, commit_relay};
 use crate::outbox::{Prepare, Prepared, Source};
 use crate::web::convert::{Opaque, read, write};
 
-/// The package's `prepare`: see `PreparedBodies` in `pkg/src/wasm/raw.ts`.
+/// The package's `prepare`: see `PreparedBodies` in `pkg/src/broker/wasm/raw.ts`.
 pub(super) fn hook(prepare: Function) -> Prepare {
     Box::new(move |records: &[Record]| {
         let all = Value::list(records.iter().map(|record| record.fields.clone()).collect());

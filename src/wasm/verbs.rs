@@ -1,4 +1,4 @@
-//! The verbs that [`RawBroker`] and [`RawTransaction`] both export (`RawVerbs` in `pkg/src/wasm/raw.ts`).
+//! The verbs that [`RawBroker`] and [`RawTransaction`] both export (`RawVerbs` in `pkg/src/broker/wasm/raw.ts`).
 //!
 //! wasm-bindgen exports only inherent methods, so a macro writes them for each class.
 

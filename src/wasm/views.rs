@@ -1,4 +1,4 @@
-//! The views that [`RawBroker`] and [`RawTransaction`] both export (`RawViews` in `pkg/src/wasm/raw.ts`).
+//! The views that [`RawBroker`] and [`RawTransaction`] both export (`RawViews` in `pkg/src/broker/wasm/raw.ts`).
 
 use js_sys::Promise;
 use wasm_bindgen::prelude::*;

@@ -5,7 +5,7 @@
 //! This layer must not use `client` or `wasm`, and must not contain broker rules.
 //!
 //! When a page is frozen or cached, `page` passes the events of `lifecycle` to `broker::lifecycle`, which closes
-//! `context::gate`. `wake` carries each `model::notification` to the other contexts, and `pkg/src/client/events.ts` makes
+//! `context::gate`. `wake` carries each `model::notification` to the other contexts, and `pkg/src/broker/client/events.ts` makes
 //! the application's events from it.
 
 pub(crate) mod abort;

@@ -13,7 +13,7 @@ extern "C" {
 }
 
 /// Chromium and WebKit decide by themselves, and may agree at a later visit. Firefox asks the user.
-/// `pkg/src/util/eviction.ts` does the same for the entries without the engine.
+/// `pkg/src/shared/eviction.ts` does the same for the entries without the engine.
 pub(super) fn ask_silently() {
     // Workers and pages on plain HTTP can't ask, and a refusal changes nothing.
     if user_agent().contains("AppleWebKit")

@@ -18,10 +18,10 @@ export const OWN_ATTEMPT: unique symbol = /* @__PURE__ */ Symbol.for("pocket-bro
 /** The global that says that `offlineSite` has started. Turbo and htmx run the scripts of a body again after each visit. */
 export const SITE_STARTED: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker:site");
 
-/** The global of the last staging time, as in `src/outbox/record.rs`. */
+/** The global of the last staging time, as in `src/outbox/browser/record.rs`. */
 export const STAGING_TIME: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker:staged");
 
-/** The global of the observers of `stage`, as in `src/outbox/wakes.rs`. */
+/** The global of the observers of `stage`, as in `src/outbox/browser/wakes.rs`. */
 export const STAGING_OBSERVERS: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker:relays");
 
 /** The key that `await using` calls. Compilers use the registered symbol where the browser has none. */

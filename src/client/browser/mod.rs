@@ -59,7 +59,7 @@ fn forward(signals: &Rc<Signals>, to: fn(&Signals, &Value)) -> impl Fn(JsValue) 
 
 fn on_notification(signals: &Signals, notification: &Value) {
     let mut queues = notification.field("queues").items();
-    // With a hint, the npm package says that one of its handlers has begun: see pkg/src/client/hints.ts.
+    // With a hint, the npm package says that one of its handlers has begun: see pkg/src/broker/client/hints.ts.
     let hint = notification.field("hint");
     queues.extend((!hint.is_undefined()).then(|| hint.field("queue")));
     let texts = |items: &[Value]| items.iter().filter_map(Value::text).map(Rc::from).collect::<Vec<Rc<str>>>();

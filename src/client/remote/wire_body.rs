@@ -1,4 +1,4 @@
-//! A body in the encodings of an envelope. `pkg/src/body/encode.ts` does the same for the npm package.
+//! A body in the encodings of an envelope. `pkg/src/broker/body/encode.ts` does the same for the npm package.
 
 use std::fmt;
 

@@ -12,7 +12,7 @@ use crate::model::relay::Receipt;
 use crate::model::{MessageRef, Thrown};
 use crate::outbox::verb::{Staged, Step};
 
-/// The packing of a placeholder's body, which `pkg/src/client/placeholders.ts` reads.
+/// The packing of a placeholder's body, which `pkg/src/broker/client/placeholders.ts` reads.
 const PLACEHOLDER: u32 = 3;
 
 impl Pass<'_> {

@@ -1,4 +1,4 @@
-//! A staged record, as `pkg/src/util/staged.ts` defines it.
+//! A staged record, as `pkg/src/broker/util/staged.ts` defines it.
 
 use std::rc::Rc;
 

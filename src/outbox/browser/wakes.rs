@@ -1,4 +1,4 @@
-//! How a relay learns of staging. `pkg/src/outbox/notify.ts` is the other end.
+//! How a relay learns of staging. `pkg/src/broker/outbox/notify.ts` is the other end.
 
 use std::rc::Rc;
 

@@ -9,7 +9,7 @@
 //!
 //! A dedicated worker is cached with its page, and its channels evict nothing. So it also holds a Web Lock. Firefox then
 //! does not cache the page, and Chromium evicts it when another context asks for the lock, which all do from their
-//! second round on. `pkg/src/util/opening.ts` does the same for the package's other databases.
+//! second round on. `pkg/src/shared/opening.ts` does the same for the package's other databases.
 
 use std::cell::Cell;
 use std::pin::pin;

@@ -2,7 +2,7 @@
 //!
 //! On SQLite, Chromium may measure the usage while a transaction is open, and then add that transaction's size again. So
 //! it refuses a write that fits. It also keeps the figure after the rollback, and may refuse every write of the origin
-//! until a transaction commits. `pkg/src/util/recount.ts` does the same for the package's other databases.
+//! until a transaction commits. `pkg/src/shared/recount.ts` does the same for the package's other databases.
 
 use std::pin::pin;
 use std::rc::Rc;

@@ -11,7 +11,7 @@ export interface HandlerFailure {
   readonly kind: "ordinary" | "unrecoverable" | "later";
   readonly error: unknown;
   readonly after?: number | undefined;
-  /** Of a saga's step: see src/activation/saga.rs. */
+  /** Of a saga's step: see src/saga/attempt.rs. */
   readonly applied?: 0 | 1;
 }
 

@@ -1,4 +1,4 @@
-// Tells brokers of staged records and of new sources. `src/outbox/wakes.rs` is the other end.
+// Tells brokers of staged records and of new sources. `src/outbox/browser/wakes.rs` is the other end.
 import { broadcast } from "../../shared/broadcast.js";
 import { safely } from "../../shared/errors.js";
 import { openDatabase } from "../../shared/opening.js";

@@ -161,10 +161,10 @@ export type CloseReason = BrokerEvents["close"]["reason"];
 /** What a context's own definitions say of a body. "unset": they have the queue, without `body`. */
 export type OwnValidation = StandardSchemaV1 | Exclude<Rust.Validation, "S"> | "unset";
 
+type SharedExports = Pick<Rust.RawBrokerExports, keyof Rust.RawBrokerExports & keyof Rust.RawTransactionExports>;
 /** The verbs, of the broker and of a transaction alike. */
-export interface RawVerbs {
+export interface RawVerbs extends SharedExports {
   free(): void;
-  beginDialog(options: Rust.BeginDialog): Promise<Rust.ConversationInfo>;
   /** Gives 16 bytes of id a message, as `sendMany` does. */
   send(handles: string[], messageType: string, body: unknown, packing: number, size: number, headers: Headers | undefined, when: Rust.RawWhen | undefined, signal: AbortSignal | undefined): Promise<Uint8Array>;
   /** Columns. `messageTypes`: one for all, or one each; `packings`: undefined when all are 0; `headers`: undefined when none has any. */
@@ -181,20 +181,13 @@ export interface RawVerbs {
   receive(queue: string, options: Rust.ReceiveOptions, signal: AbortSignal | undefined): Promise<Batch[]>;
   /** Without `timeout` the timer is cancelled. `body`: that of the DialogTimer. */
   beginConversationTimer(handle: string, timeout: number | undefined, name: string, body: unknown, packing: number, size: number): Promise<void>;
-  /** `isConversation`: `to` is the handle of a conversation, not a text that may be anything. */
-  moveConversation(handle: string, to: string, isConversation: boolean): Promise<void>;
-  endConversation(handle: string, options: Rust.EndOptions): Promise<Rust.EndResult>;
-  getGroupState(group: string): Promise<Rust.RawGroupState>;
   setGroupState(group: string, value: unknown, packing: number, size: number): Promise<void>;
   changeRun(saga: string, id: string, action: Extract<RawRunAction, string>): Promise<boolean>;
   /** A start under a used id resolves with the input of that run. */
   changeRun(saga: string, id: string, action: RawRunAction): Promise<boolean | Rust.RawGroupState>;
-  /** Delayed messages; they give whether it waited. */
-  cancel(id: string): Promise<boolean>;
-  reschedule(id: string, to: number): Promise<boolean>;
 }
 /** The views. Those of a transaction show what its commit would leave. */
-export interface RawViews {
+export interface RawViews extends SharedExports {
   runs(saga: string, filter: Rust.RunFilter, token: unknown): Promise<Rust.Page<Rust.RawRun>>;
   /** Without a queue: of all queues that hold failed messages. */
   select(queue: string | undefined, filter: RawFilter, token: Token, all: boolean): Promise<Rust.Page<Batch>>;
@@ -202,43 +195,31 @@ export interface RawViews {
   pending(queue: string, filter: RawPendingFilter, token: Token, all: boolean): Promise<Rust.Page<RawPending>>;
   countPending(queue: string, filter: RawPendingFilter): Promise<number>;
   outcomes(queue: string, filter: Rust.PendingFilter, token: Token, all: boolean): Promise<Rust.Page<RawOutcome>>;
-  queues(): Promise<Rust.QueueInfo[]>;
   conversations(filter: Rust.EndpointFilter, token: Token, all: boolean): Promise<Rust.Page<Rust.Endpoint>>;
   groups(filter: Pick<Rust.Selection, "service">, token: Token, all: boolean): Promise<Rust.Page<Rust.ConversationGroup>>;
   stats(): Promise<RawStats>;
-  info(handle: string): Promise<Rust.Endpoint | null | undefined>;
   transmissionQueue(filter: Pick<Rust.Selection, "conversation">, token: Token, all: boolean): Promise<Rust.Page<Rust.RawTransmissionRow>>;
   archive(filter: RawArchiveFilter, token: Token, all: boolean): Promise<Rust.Page<Batch>>;
   delayed(filter: Rust.DelayedFilter, token: Token, all: boolean): Promise<Rust.Page<RawDelayed>>;
-  countDelayed(): Promise<number>;
-  nextDelayed(): Promise<number | null>;
 }
-export interface RawTransaction extends RawVerbs, RawViews {
+export interface RawTransaction extends RawVerbs, RawViews, Rust.RawTransactionExports {
   getConversationGroup(queue: string, timeout: number | undefined, signal: AbortSignal | undefined): Promise<string | null>;
   /** All rows. With the `next` of an earlier result as `token`, it leaves out the calls since. */
   retained(filter: RawFilter, token: Token): Promise<Page<Batch>>;
   /** Resolves to how many its commit will remove. */
   cancelPending(queue: string, filter: RawPendingFilter, running: boolean): Promise<number>;
-  /** Locks a group, which need not exist yet, in order to wait for its messages. */
-  hold(group: string): Promise<void>;
   /** Reports how far the work on its messages has come. */
   progress(amount: number): void;
-  /** Rejects when its step has run out of time, and resolves when it has ended before that. */
-  limitStep(timeout: number | undefined): Promise<void>;
   readonly isOpen: boolean;
   readonly isMarked: boolean;
   /** Identifies it in the rows of `pending`. */
   readonly reader: number;
-  /** Calls the function of `onLost` if one of its messages was cancelled, and rejects then. */
-  checkReceived(): Promise<void>;
-  setWaiting(isWaiting: boolean): Promise<void>;
   /** For the outcome of a received message. Call it before `commit`. */
   setResult(messageId: string, value: unknown, packing: number, size: number): void;
   /** How many of the messages that follow one in its batch have to wait if it fails. Throws if it is not in the batch. */
   heldUpBy(messageId: string): number;
   /** Says that a message behind a failed one has not reached the handler. */
   skipMessage(messageId: string): void;
-  commit(): Promise<void>;
   /** `code`: of the broker error that the work failed with. */
   fail(code?: string): Promise<void>;
   /** Rolls back, and counts no failure. */
@@ -249,7 +230,7 @@ export interface RawTransaction extends RawVerbs, RawViews {
   /** It ended by nobody's doing: its locks were taken away, or its broker was closed under it. */
   readonly isLost: boolean;
 }
-export interface RawBroker extends RawVerbs, RawViews, RawSagas {
+export interface RawBroker extends RawVerbs, RawViews, Rust.RawBrokerExports, RawSagas {
   readonly instanceId: string;
   /** What the codec that the database was created with made of the sample. */
   readonly codecSample: unknown;
@@ -260,10 +241,7 @@ export interface RawBroker extends RawVerbs, RawViews, RawSagas {
   /** What `enqueue` takes. */
   bodyOf(queue: string): Rust.Validation | undefined;
   define(definitions: RawDefinitions): Promise<void>;
-  alterQueue(name: string, options: RawQueueOptions): Promise<void>;
-  dropQueue(name: string): Promise<void>;
   alterService(name: string, change: Rust.ServiceChange): Promise<void>;
-  dropService(name: string): Promise<void>;
   setNextTask(nextTask: () => Promise<void>): void;
   pendingChanges(queue: string, filter: RawPendingFilter, since: number[] | null): Promise<RawPendingChanges>;
   /** By the cached definitions, which are current after a receive. */
@@ -275,44 +253,30 @@ export interface RawBroker extends RawVerbs, RawViews, RawSagas {
   retryWith(queue: string, filter: RawPendingFilter, body: unknown, packing: number, size: number): Promise<boolean>;
   /** `at`: the time of the call by the staging clock. */
   cancelPending(queue: string, filter: RawPendingFilter, running: boolean, at: number): Promise<number>;
-  /** Those of the ids whose messages are neither staged nor pending. */
-  notPending(queue: string, ids: string[]): Promise<string[]>;
   /** Tells the broker of a source, and adds `change` to the number of the application's relays for it. */
   countRelays(database: string, store: string, change: number): void;
   /** Relays a source's records up to a key. */
   relay(database: string, store: string, lastKey: number): Promise<void>;
   wakeRelay(): void;
   relayRequests(source: string, revision: number, offers: (StagedValue & Omit<Offer, "staged">)[]): Promise<RawRelayed>;
-  purgeArchive(before: number): Promise<number>;
-  /** When something is due next, of whatever kind. */
-  nextDue(): Promise<number | null>;
-  poll(): Promise<number>;
   /** Messages of the error queue go back to where they failed; `discard`: they are deleted. */
   redrive(filter: RawFailedFilter & Pick<Rust.Selection, "ids">, discard: boolean): Promise<number>;
-  inspect(handles: string[]): Promise<(Rust.InspectedConversation | null)[]>;
-  groupStates(groups: string[]): Promise<Rust.RawGroupState[]>;
   changeListed(queue: string, filter: RawPendingFilter & Pick<Rust.Selection, "ids">, retry: boolean): Promise<number>;
   /** Conversations that handlers have put off, or that could not be transmitted, wait no longer. */
   resume(): Promise<void>;
   /** The same, and failed messages of these queues wait no longer either. */
   resumeQueues(queues: readonly string[]): Promise<void>;
   recordOutcome(queue: string, key: string | undefined, messageId: string, result: unknown, mayBeApplied: boolean): Promise<void>;
-  pauseDestination(queue: string, destination: string, until: number): Promise<void>;
   resumeTransmission(): Promise<void>;
   /** By the broker's clock. */
   now(): number;
   /** Gives the number to remove it by. Throws. */
   route(service: string, transport: RawTransport, batch: number): number;
   removeRoute(number: number): void;
-  /** What was accepted and not acknowledged is offered again. */
-  offerAgain(number: number): Promise<void>;
   /** `via`: the names of the routes of the transport that delivers; undefined: the application does. */
   deliver(envelopes: RawGivenEnvelope[], from: string | undefined, via: readonly string[] | undefined): Promise<RawDelivery[]>;
   /** The services that others can send to. */
   targets(): string[];
-  transmit(): Promise<Rust.Transmitted>;
-  /** Whether something waits that a route of this context could hand over, now or after a failure. */
-  isTransmittable(): Promise<boolean>;
   /** Resolves when a live value whose read has just taken `cost` milliseconds may be read again. */
   rest(cost: number, isOutdated: boolean): Promise<void>;
   /** Something goes wrong that is no message's fault: every open broker of the origin hears of it. */
@@ -320,8 +284,6 @@ export interface RawBroker extends RawVerbs, RawViews, RawSagas {
   onWarning(log: (text: string) => void): void;
   /** Logs the first warning of each kind. */
   warnOnce(kind: string, text: string): void;
-  /** A text, if the endpoint's messages wait because there is no route for them. */
-  whyUnrouted(handle: string): Promise<string | null | undefined>;
   begin(): RawTransaction;
   /** Throws. */
   activate(queue: string, maxReaders: number | undefined, top: number, options: RawActivationOptions, handler: RawHandler<RawTransaction, Batch>): RawActivation;

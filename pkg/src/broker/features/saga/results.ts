@@ -13,7 +13,7 @@ export class ResultWaits {
   readonly #core: Core;
   readonly #broker: EventTarget;
   readonly #runs: Runs;
-  /** Each with the subject that `result_subject` in src/model/saga/mod.rs gives its run. */
+  /** Each with the subject that `result_subject` in src/model/lane.rs gives its run. */
   readonly #waiters = new Map<Waiter, string>();
   #poll: ReturnType<typeof setInterval> | undefined;
 

@@ -1,4 +1,4 @@
-// `saga`. The engine decides what each run does next (src/model/saga), and steps.ts calls the application.
+// `saga`. The engine decides what each run does next (src/saga), and steps.ts calls the application.
 import { type Core, openRaw, rethrowOf } from "../../client/core.js";
 import { VERBS, type VerbCalls } from "../../client/verbs.js";
 import type { Broker } from "../../types/broker.js";

@@ -1,4 +1,4 @@
-// The steps of a saga: reading them, and calling the one that the engine names (src/activation/saga.rs).
+// The steps of a saga: reading them, and calling the one that the engine names (src/saga/attempt.rs).
 import type { Core } from "../../client/core.js";
 import type { Transaction } from "../../types/broker.js";
 import type { Run } from "../../types/saga.js";

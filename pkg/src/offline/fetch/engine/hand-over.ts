@@ -1,4 +1,4 @@
-// Moves queued requests into the broker, exactly once, by the checkpoint that `src/verbs/relay.rs` explains.
+// Moves queued requests into the broker, exactly once, by the checkpoint that `src/outbox/verb/mod.rs` explains.
 // A batch is offered here, committed there, then confirmed here. Nothing sends its requests in between, so a tab without the engine can cancel them.
 // If the broker has no room for a request, the offer is withdrawn, and early attempts send it.
 import type { Broker } from "../../../broker/index.js";
