@@ -36,6 +36,8 @@ TS_SOURCES := $(wildcard pkg/*.mjs pkg/package-lock.json pkg/tsconfig*.json) $(s
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
 BINDGEN := cargo run --quiet --locked --package pocket-broker-bindgen --
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
+# For the limit of 2 MiB: src/README.md says what each option gains.
+SMALL := -C llvm-args=--max-store-memcpy=2 -C link-arg=-zstack-size=917504
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_DIR)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 
@@ -91,8 +93,8 @@ $(WASM): Makefile $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/sim
 	@.ci/tools wasm-target
 	@$(MAKE) --jobs=2 compile-engine prepare-tools TOOLS="$(TOOLS)"
 	$(BINDGEN) $(TARGET)/$(WASM32)/npm/pocket_broker.wasm $(TARGET)/bindgen --package
-	@echo "Optimizing the engine (under a minute)"
-	$(WASM_OPT) -Oz --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
+	@echo "Optimizing the engine (about a minute)"
+	$(WASM_OPT) --low-memory-unused --flatten --rereloop -Oz --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
 	node pkg/order-wasm.mjs $(BOUND)
 	mkdir -p pkg/wasm
 	cp $(TARGET)/bindgen/pocket_broker.js pkg/wasm/
@@ -103,7 +105,7 @@ $(WASM): Makefile $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/sim
 .PHONY: compile-engine prepare-tools
 compile-engine:
 	@echo "Compiling the engine (1 to 3 minutes on two cores)"
-	MAKEFLAGS= RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32)
+	MAKEFLAGS= RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(SMALL)
 
 # The crate is compiled and linked on one core, so these get another. A target that needs more tools adds them to TOOLS.
 prepare-tools:

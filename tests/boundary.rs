@@ -198,6 +198,7 @@ impl Translator<'_> {
             ("str" | "String", []) => "string".into(),
             // `write` fails above 2^53 and never makes a bigint.
             ("f64" | "Instant" | "u16" | "u32" | "u64" | "usize", []) => "number".into(),
+            ("Position", []) => "number[]".into(),
             ("Rc", [inner]) => inner.clone(),
             ("Vec", [item]) => array(item),
             // `read` accepts null too, but the package has no need to pass it.

@@ -191,3 +191,46 @@ export const ERROR_QUEUE = "error";
 export const LEASE_MS = 150000;
 export const RESERVED_HEADERS = ["FailedQ", "TimeOfFailure", "ProcessingEndpoint", "Retries"];
 export const RESERVED_HEADER_PREFIX = "ExceptionInfo.";
+export interface RawBrokerExports {
+  beginDialog(options: BeginDialog): Promise<ConversationInfo>;
+  endConversation(handle: string, options: EndOptions): Promise<EndResult>;
+  moveConversation(handle: string, to: string, is_conversation: boolean): Promise<void>;
+  getGroupState(group: string): Promise<RawGroupState>;
+  reschedule(id: string, to: number): Promise<boolean>;
+  queues(): Promise<QueueInfo[]>;
+  info(handle: string): Promise<Endpoint | null>;
+  countDelayed(): Promise<number>;
+  nextDelayed(): Promise<number | null>;
+  alterQueue(name: string, options: QueueOptions): Promise<void>;
+  dropQueue(name: string): Promise<void>;
+  dropService(name: string): Promise<void>;
+  purgeArchive(before: number): Promise<number>;
+  cancel(id: string): Promise<boolean>;
+  poll(): Promise<number>;
+  nextDue(): Promise<number | null>;
+  notPending(queue: string, ids: string[]): Promise<string[]>;
+  inspect(handles: string[]): Promise<(InspectedConversation | null)[]>;
+  groupStates(groups: string[]): Promise<RawGroupState[]>;
+  pauseDestination(queue: string, to: string, until: number): Promise<void>;
+  whyUnrouted(handle: string): Promise<string | null>;
+  transmit(): Promise<Transmitted>;
+  isTransmittable(): Promise<boolean>;
+  offerAgain(route: number): Promise<void>;
+}
+export interface RawTransactionExports {
+  beginDialog(options: BeginDialog): Promise<ConversationInfo>;
+  endConversation(handle: string, options: EndOptions): Promise<EndResult>;
+  moveConversation(handle: string, to: string, is_conversation: boolean): Promise<void>;
+  getGroupState(group: string): Promise<RawGroupState>;
+  reschedule(id: string, to: number): Promise<boolean>;
+  queues(): Promise<QueueInfo[]>;
+  info(handle: string): Promise<Endpoint | null>;
+  countDelayed(): Promise<number>;
+  nextDelayed(): Promise<number | null>;
+  cancel(id: string): Promise<boolean>;
+  checkReceived(): Promise<void>;
+  setWaiting(is_waiting: boolean): Promise<void>;
+  hold(group: string): Promise<void>;
+  limitStep(timeout: number | undefined): Promise<void>;
+  commit(): Promise<void>;
+}
