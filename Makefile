@@ -93,8 +93,8 @@ $(WASM): Makefile $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/sim
 	@.ci/tools wasm-target
 	@$(MAKE) --jobs=2 compile-engine prepare-tools TOOLS="$(TOOLS)"
 	$(BINDGEN) $(TARGET)/$(WASM32)/npm/pocket_broker.wasm $(TARGET)/bindgen --package
-	@echo "Optimizing the engine (about a minute)"
-	$(WASM_OPT) --low-memory-unused --flatten --rereloop -Oz --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
+	@echo "Optimizing the engine (about two minutes)"
+	$(WASM_OPT) --low-memory-unused --flatten --rereloop -Oz -Oz --const-hoisting --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
 	node pkg/order-wasm.mjs $(BOUND)
 	mkdir -p pkg/wasm
 	cp $(TARGET)/bindgen/pocket_broker.js pkg/wasm/

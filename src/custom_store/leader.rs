@@ -40,7 +40,7 @@ pub(super) async fn run(core: Weak<Core>) {
 /// Runs rounds of a job while this context leads.
 async fn run_job(core: &Weak<Core>, job: Job) {
     loop {
-        let Some(this) = core.upgrade().filter(|this| this.is_open() && store_poller(&this).role.is_held()) else {
+        let Some(this) = core.upgrade().filter(|this| this.is_open() && store_poller(this).role.is_held()) else {
             return;
         };
         let poller = store_poller(&this);
@@ -61,7 +61,7 @@ async fn run_job(core: &Weak<Core>, job: Job) {
 /// Trips each breaker when its time is up, even if nothing is being tried.
 async fn watch_breakers(core: &Weak<Core>) {
     loop {
-        let Some(this) = core.upgrade().filter(|this| this.is_open() && store_poller(&this).role.is_held()) else {
+        let Some(this) = core.upgrade().filter(|this| this.is_open() && store_poller(this).role.is_held()) else {
             return;
         };
         let woken = store_poller(&this).wake.listen();

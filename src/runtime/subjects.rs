@@ -81,8 +81,14 @@ pub(crate) type CustomStore = (Rc<dyn DelayedMessageStore>, fn() -> Rc<dyn Delay
 
 impl Core {
     pub(crate) fn background(&self) -> Vec<Rc<dyn Background>> {
-        let backend = self.delayed_backend.get().map(|backend| -> Rc<dyn Background> { backend.clone() });
-        backend.into_iter().chain(self.router.get().map(|router| -> Rc<dyn Background> { router.clone() })).collect()
+        let mut all: Vec<Rc<dyn Background>> = Vec::new();
+        if let Some(backend) = self.delayed_backend.get() {
+            all.push(backend.clone());
+        }
+        if let Some(router) = self.router.get() {
+            all.push(router.clone());
+        }
+        all
     }
 }
 

@@ -28,7 +28,7 @@ async fn a_wrong_type_is_an_invalid_argument_that_names_it() {
         ("options", open(r#"{"storage": "disk"}"#)),
         ("options", open(r#"{"storage": "memory", "delayed": {"numberOfRetries": "3"}}"#)),
         ("definitions", broker.define(json(r#"{"queues": [["work", {"maxRows": "9"}]]}"#))),
-        ("options", broker.begin_dialog(json("7"))),
+        ("options", broker.beginDialog(&json("7"))),
         ("options", broker.receive("error".into(), json(r#"{"top": "1"}"#), None)),
         ("options", enqueue(r#"{"ordered": "no"}"#)),
         ("filter", broker.count("error".into(), json(r#"{"status": [1, "2"]}"#))),
