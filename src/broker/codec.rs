@@ -22,7 +22,7 @@ use crate::base::{Result, Value};
 use crate::context::host::Host;
 use crate::rules::definitions::load::check_codec;
 use crate::runtime::core::Core;
-use crate::runtime::subjects::DelayedBackend;
+use crate::runtime::ports::DelayedBackend;
 
 impl Broker {
     /// Opens the broker of a database. A new one stores `codec`, and an existing one refuses another. A host with a custom

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use crate::base::{Clock, Timer};
 use crate::model::DelayedSettings;
-use crate::runtime::subjects::CustomStore;
+use crate::runtime::ports::CustomStore;
 use crate::store::Durability;
 
 #[derive(Clone, Default)]

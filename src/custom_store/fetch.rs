@@ -14,7 +14,7 @@ use crate::rules::delayed::dispatch::no_queue;
 use crate::rules::delayed::tombstones::Removed;
 use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
-use crate::runtime::subjects::Background;
+use crate::runtime::ports::Background;
 
 /// The pause, in milliseconds, when the store keeps returning the same message.
 const REPEATED: f64 = 1_000.0;

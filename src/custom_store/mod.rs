@@ -30,7 +30,7 @@ use crate::model::{DelayedFilter, DelayedMessage};
 use crate::runtime::breakers::Operation;
 use crate::runtime::call::Execute;
 use crate::runtime::core::Core;
-use crate::runtime::subjects::{Background, DelayedBackend, Reply};
+use crate::runtime::ports::{Background, DelayedBackend, Reply};
 use crate::runtime::transaction::Transaction;
 use crate::views::Viewpoint;
 

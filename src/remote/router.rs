@@ -12,7 +12,7 @@ use crate::base::{Error, join_all};
 use crate::context::election::Election;
 use crate::model::Tally;
 use crate::runtime::core::Core;
-use crate::runtime::subjects::{Background, Router};
+use crate::runtime::ports::{Background, Router};
 
 /// How often the leader of a route in another context is pinged, in milliseconds.
 const PING_INTERVAL: f64 = 1_000.0;

@@ -1,5 +1,5 @@
 //! The async machinery that runs verbs: storage transactions, group commit, the application's transactions, the poller,
-//! heartbeats and elections. It calls higher layers only through the traits in [`subjects`] and [`staged`].
+//! heartbeats and elections. It calls higher layers only through the traits in [`ports`] and [`staged`].
 //!
 //! | Subject | Modules |
 //! |---|---|
@@ -29,6 +29,7 @@ pub(crate) mod heartbeat;
 mod leaving;
 mod poll;
 pub(crate) mod poller;
+pub(crate) mod ports;
 mod range_deletes;
 pub(crate) mod repair;
 mod reserve;
@@ -36,7 +37,6 @@ mod rest;
 mod right_of_way;
 pub(crate) mod skipper;
 pub(crate) mod staged;
-pub(crate) mod subjects;
 pub(crate) mod suspend;
 pub(crate) mod sweeper;
 pub(crate) mod takeover;

@@ -178,7 +178,8 @@ impl<'a> Viewpoint<'a> {
         loop {
             let result = transact(&*core.host.store, stores, Mode::ReadOnly, async |tx| {
                 core.check_database(tx).await?;
-                let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
+                let mut reads = ReadSet::default();
+                let mut changes = ChangeSet::default();
                 let mut driver = Driver { omits_unreadable, ..Driver::new(core, tx, &mut reads, &mut changes) };
                 match reader.read(&mut driver).await {
                     Err(Interrupt::StaleCatalog) => {

@@ -55,9 +55,11 @@ impl View for OutcomesSince {
 }
 
 fn changes(work: &mut Work<'_>, OutcomesSince { queue, key, since }: &OutcomesSince) -> VerbResult<OutcomeChanges> {
-    let (key, since) = (key.as_ref(), since.as_slice());
+    let key = key.as_ref();
+    let since = since.as_slice();
     let number = work.look_up(|catalog| catalog.queue(queue))?.number;
-    let (log, definitions) = (change_log::of(work, number)?, work.catalog.stamp);
+    let log = change_log::of(work, number)?;
+    let definitions = work.catalog.stamp;
     let logged = log.as_ref().and_then(|log| log.since(definitions, since));
     let from = since.get(3..).filter(|_| logged.is_some());
     let filter = PendingFilter { key: key.cloned(), message_id: None };

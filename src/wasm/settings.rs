@@ -11,7 +11,7 @@ use super::given::method;
 use crate::base::{Part, Result};
 use crate::custom_store;
 use crate::model::Row;
-use crate::runtime::subjects::CustomStore;
+use crate::runtime::ports::CustomStore;
 use crate::verbs::redrive::SizeLimit;
 use crate::web::clock::WebClock;
 use crate::web::convert::{Opaque, read_or_default};

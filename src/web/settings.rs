@@ -10,7 +10,7 @@ use super::clock::WebClock;
 use super::timer::WebTimer;
 use crate::base::{Clock, Timer, Value};
 use crate::model::DelayedSettings;
-use crate::runtime::subjects::CustomStore;
+use crate::runtime::ports::CustomStore;
 use crate::store::Durability;
 use crate::verbs::redrive::SizeLimit;
 

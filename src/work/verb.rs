@@ -11,6 +11,7 @@ use crate::work::{ReadSet, VerbResult, Work};
 /// An operation with its arguments. The runtime holds it as `dyn Verb`, so the runtime is compiled once, and a program
 /// links only the verbs that it builds.
 pub(crate) trait Verb: Any + RunErased {
+    /// What its caller gets.
     type Output: Any
     where
         Self: Sized;
@@ -20,6 +21,7 @@ pub(crate) trait Verb: Any + RunErased {
         Ok(())
     }
 
+    /// It has no default, because a wrong one would show only under load or on a full disk.
     fn needs(&self) -> Needs;
 
     /// Checks the preconditions, then states the effects. It may be interrupted and run again.

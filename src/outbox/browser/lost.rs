@@ -37,7 +37,9 @@ impl Doubt {
 /// After a failed read: stages a notice in place of each lost record. Returns whether it has replaced any.
 pub(super) async fn replace(core: &Core, source: &Source, doubt: &mut Doubt) -> Result<bool> {
     let keys = source.transact("readonly", async |access| access.result(access.store.get_all_keys()).await).await?;
-    let (mut has_staged, mut has_foreign, mut failed) = (false, false, Vec::new());
+    let mut has_staged = false;
+    let mut has_foreign = false;
+    let mut failed = Vec::new();
     // A failed read dooms its transaction, so each key gets its own.
     for key in keys.unwrap_or_default().items() {
         match source.get(&key).await {

@@ -203,7 +203,8 @@ impl Pass<'_> {
     /// Relays the next records, as far as they were staged by `until` and have keys up to `last_key`.
     pub(super) async fn relay_batch(&mut self, until: Instant, last_key: f64) {
         let progress = &mut *self.progress;
-        let (mut batch, mut keys) = (Vec::new(), Vec::new());
+        let mut batch = Vec::new();
+        let mut keys = Vec::new();
         while let Some(next) = progress.page.front().filter(|next| batch.is_empty() || next.staged_at <= until) {
             if next.key > last_key || self.relay.is_after_a_call(next.id) {
                 progress.page.clear();
@@ -258,7 +259,8 @@ impl Pass<'_> {
     /// Commits the records that nothing holds up, and returns the bytes of their bodies. Also returns the last of them.
     pub(super) async fn offer(&mut self, batch: &[Record], step: Option<Step>) -> (Option<Staged>, Result<f64, Stop>) {
         let catalog = self.relay.broker.core.catalog();
-        let (mut all, mut uncopied) = (Vec::new(), None);
+        let mut all = Vec::new();
+        let mut uncopied = None;
         for (record, (staged, refusal)) in batch.iter().zip(self.relay.prepare(batch).await) {
             let awaited = || record.options.after.iter().map(|awaited| &awaited.queue).chain([&record.queue]);
             let earlier = self.progress.blocked.iter().find(|(queue, _)| awaited().any(|own| own == queue));
@@ -290,7 +292,8 @@ impl Pass<'_> {
         let access = self.source.begin("readonly").await.ok()??;
         access.result(access.store.get_key(&0.into())).await.ok()?;
         Some(Box::pin(async move {
-            let (mut left, mut began) = (QUOTA_CHECK, Date::now());
+            let mut left = QUOTA_CHECK;
+            let mut began = Date::now();
             while left > 0.0 && access.result(access.store.get_key(&0.into())).await.is_ok() {
                 // Chromium's SQLite store answers no read while it makes room for the copy, so a long one counts less.
                 left -= (Date::now() - began).clamp(0.01, 20.0);

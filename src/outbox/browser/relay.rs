@@ -202,7 +202,9 @@ impl Relay {
 
     async fn run(self: Rc<Self>) {
         let core = &self.broker.core;
-        let (mut states, mut listeners, mut poll) = (Vec::new(), None, None);
+        let mut states = Vec::new();
+        let mut listeners = None;
+        let mut poll = None;
         let mut known = core.sources.names().len();
         while !self.broker.is_closed() {
             if !self.is_due.get() && known == core.sources.names().len() && !core.sources.is_outdated(core) {

@@ -50,9 +50,11 @@ impl Relay {
 
     /// Serves the turns that wait now, and releases them in their order.
     pub(super) async fn round(&self, states: &mut [State], is_poll: bool) {
-        let (mut has_calls, mut is_thorough) = (false, is_poll);
+        let mut has_calls = false;
+        let mut is_thorough = is_poll;
         {
-            let (mut line, mut served) = (self.line.borrow_mut(), self.served.borrow_mut());
+            let mut line = self.line.borrow_mut();
+            let mut served = self.served.borrow_mut();
             while line.pop_front_if(|turn| matches!(turn, Turn::Staged(_))).is_some() {}
             let is_known = |source: &Rc<Source>| states.iter().any(|state| Rc::ptr_eq(&state.source, source));
             let may_serve = |turn: &mut Turn| match &*turn {

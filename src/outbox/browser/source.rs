@@ -110,7 +110,8 @@ impl Source {
         };
         let is_closed = Rc::new(Cell::new(false));
         let _listeners = ["versionchange", "close"].map(|event| {
-            let (own, is_closed) = (database.handle(), Rc::clone(&is_closed));
+            let own = database.handle();
+            let is_closed = Rc::clone(&is_closed);
             Listener::new(database.handle().into(), event, move |_| {
                 is_closed.set(true);
                 close(&own);
@@ -154,7 +155,8 @@ impl Source {
     pub(super) async fn begin(&self, mode: &str) -> Result<Option<Access>> {
         let connection = if self.connect().await? { self.connection.borrow().clone() } else { None };
         let Some(connection) = connection else { return Ok(None) };
-        let (database, store) = (&self.database, &self.store);
+        let database = &self.database;
+        let store = &self.store;
         let misnamed = |problem: &str| {
             let text = format!("names \"{store}\", {problem}. Name the store that `stage` writes to");
             Error::invalid_argument("source.store", &text)

@@ -15,7 +15,8 @@ use crate::base::ids::text;
 /// The functions that each call of `stage` in this context calls at once, with the message's id and, for `openOutbox`,
 /// the broker's name. They are in a global, because the package's entries are bundled apart.
 fn observers() -> Set {
-    let (global, name) = (js_sys::global(), Symbol::for_("pocket-broker:relays"));
+    let global = js_sys::global();
+    let name = Symbol::for_("pocket-broker:relays");
     let known = Reflect::get(&global, &name).ok().filter(JsValue::is_object);
     known.map(Set::unchecked_from_js).unwrap_or_else(|| {
         let observers = Set::default();

@@ -31,7 +31,8 @@ impl<'a> Cancelled<'a> {
             }
             let calls = Calls::since(work, queue, since)?;
             for staged in own {
-                let (key, id) = (staged.record.options.key.as_deref(), staged.record.message.id);
+                let key = staged.record.options.key.as_deref();
+                let id = staged.record.message.id;
                 found.extend(calls.find(work, key, id, staged.at).map(|call| (staged, call)));
             }
             calls.end_future(work, queue, since)?;

@@ -148,7 +148,8 @@ impl Verb for Relay {
         Cancelled::prefetch(work, self);
         let stored = self.source(work)?;
         let is_new = stored.is_none() && self.origin != Origin::Fetch;
-        let (mut source, mut left) = (stored.unwrap_or_default(), Vec::new());
+        let mut source = stored.unwrap_or_default();
+        let mut left = Vec::new();
         let is_current = source.checkpoint.revision == self.revision;
         if (is_current && self.take_all(work, &mut source, &mut left)?) || is_new {
             work.write(Change::Put(StoreName::Meta, RelayCheckpoint::key(&self.source), source.record()));
@@ -185,7 +186,9 @@ impl Relay {
     ) -> VerbResult<bool> {
         work.purpose = Purpose::Relay;
         self.read_ahead(work)?;
-        let (catalog, mut receipts, mut is_changed) = (Rc::clone(&work.catalog), Vec::new(), false);
+        let catalog = Rc::clone(&work.catalog);
+        let mut receipts = Vec::new();
+        let mut is_changed = false;
         let cancelled = Cancelled::find(work, self)?;
         let is_plain = |staged: &Staged| staged.is_plain() && cancelled.at(staged).is_none();
         let together = |a: &Staged, b: &Staged| is_plain(a) && is_plain(b) && a.record.goes_with(&b.record, &catalog);
@@ -381,7 +384,8 @@ impl Relay {
     /// at `polled_at` is dropped, so that later records can't overtake this one.
     fn count_from_staging(&self, record: &StagedRecord, enqueue: &mut Enqueue, now: Instant) {
         // The clock may have been set back.
-        let (staged_at, delay) = (record.staged_at.min(now), enqueue.options.delay);
+        let staged_at = record.staged_at.min(now);
+        let delay = enqueue.options.delay;
         let ready_at = delay.map_or(staged_at, |delay| delay.due(staged_at).max(staged_at));
         let is_delayed = delay.is_some_and(|delay| !delay.is_over(staged_at)) && ready_at > self.polled_at.min(now);
         enqueue.options.delay = is_delayed.then_some(match delay {

@@ -15,7 +15,8 @@ impl Relay {
         if let Some(problem) = &record.problem {
             return fail_send(work, &enqueue, problem, Cause::Invalid);
         }
-        let (name, start) = (&record.message.message_type, work.changes.savepoint());
+        let name = &record.message.message_type;
+        let start = work.changes.savepoint();
         let outcome = enqueue.check(work.now).map_err(Interrupt::from).and_then(|()| {
             let validation = work.look_up(|catalog| catalog.message_type(name))?.validation;
             let then =
@@ -24,7 +25,8 @@ impl Relay {
                 return work.reject(errors::altered_since_validation(name));
             }
             self.count_from_staging(record, &mut enqueue, work.now);
-            let (delay, time_to_live) = (enqueue.options.delay, enqueue.options.time_to_live);
+            let delay = enqueue.options.delay;
+            let time_to_live = enqueue.options.time_to_live;
             let time_to_live = time_to_live.map(|time| time - enqueue.lived);
             Send { delay, time_to_live, ..Send::new(vec![Rc::clone(&record.queue)], enqueue.messages.clone()) }
                 .run(work)

@@ -14,7 +14,8 @@ const FIRST_STAMP: u64 = 1 << 51;
 
 /// Those from the stamp `from` on, of one key or of all.
 pub(crate) fn as_holds(work: &mut Work<'_>, key: Option<&Rc<str>>, from: u64) -> VerbResult<Vec<Hold>> {
-    let (catalog, mut nodes) = (Rc::clone(&work.catalog), Vec::new());
+    let catalog = Rc::clone(&work.catalog);
+    let mut nodes = Vec::new();
     for_all(catalog.queues.values(), &mut |queue| {
         if pass_over(work.queue(queue.number).map(|own| own.has_dependents_on_hold), &mut None)? == Some(true) {
             let names =

@@ -1,4 +1,4 @@
-// The lower side: the one class that the wasm exports, and what crosses the boundary. Times are epoch milliseconds.
+// The lower side: the classes that the wasm exports, and what crosses the boundary. Times are epoch milliseconds.
 // The fields come from generated.ts. checks.ts compares it with the types that are written by hand.
 import type { Offer } from "../hooks/hooks.js";
 import type { Staged, StagedValue } from "../util/staged.js";
