@@ -172,8 +172,8 @@ impl Model {
         let contested = self.ids(|it| step.rivals.iter().any(|rival| it.matches(rival)));
         let mut ids = self.ids(|it| it.matches(filter) && it.is_in_error_queue());
         ids.retain(|id| !(contested.contains(id) && self.choose()));
-        // One on hold needs no lock.
-        ids.extend(self.ids(|it| it.matches(filter) && matches!(it.place, Place::OnHold)));
+        // One on hold needs no lock. That includes an invalid staged message.
+        ids.extend(self.ids(|it| it.matches(filter) && (it.place == Place::OnHold || it.is_invalid)));
         ids
     }
 
