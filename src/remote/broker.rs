@@ -99,12 +99,14 @@ impl Broker {
     /// and must be delivered again.
     pub async fn deliver(&self, envelopes: Vec<GivenEnvelope>, context: DeliverContext) -> Result<Vec<Delivery>> {
         self.check_open()?;
-        let (context, mut notification) = (Rc::new(context), Notification::default());
+        let context = Rc::new(context);
+        let mut notification = Notification::default();
         let read: Vec<_> = envelopes
             .into_iter()
             .map(|given| match given.read() {
                 Ok(envelope) => {
-                    let (shown, context) = (given.shown(), Rc::clone(&context));
+                    let shown = given.shown();
+                    let context = Rc::clone(&context);
                     let is_early = given.has_flag("early");
                     Ok(Deliver {
                         envelope,

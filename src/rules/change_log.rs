@@ -29,7 +29,8 @@ impl Verb for BeginChangeLog {
     }
 
     fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
-        let (number, now) = (work.look_up(|catalog| catalog.queue(&self.0))?.number, work.now);
+        let number = work.look_up(|catalog| catalog.queue(&self.0))?.number;
+        let now = work.now;
         if of(work, number)?.is_none() {
             work.change_numbers(|numbers| numbers.has_logs = true)?;
             work.change_queue(number, |queue| queue.log = Some(ChangeLog::new(now)));

@@ -120,7 +120,8 @@ impl Core {
             return;
         }
         self.publish_election(role, RoleKind::Ping);
-        let (silent, now) = (&self.silent, self.host.pulse.clock.now());
+        let silent = &self.silent;
+        let now = self.host.pulse.clock.now();
         let since = silent.borrow().iter().find(|(name, _)| *name == role.name).map(|(_, since)| *since);
         let Some(since) = since else { return silent.borrow_mut().push((Rc::clone(&role.name), now)) };
         if (now - since).abs() < PING_TIMEOUT {

@@ -100,9 +100,9 @@ impl Viewpoint<'_> {
         state: Option<PendingState>,
         is_for_view: bool,
     ) -> Result<Vec<DelayedMessage>> {
-        match self.core.delayed_backend.get().filter(|_| PendingState::Delayed.matches(state)) {
-            Some(backend) => backend.list_queue(self, queue, is_for_view).await,
-            None => Ok(Vec::new()),
+        match self.core.delayed_backend.get() {
+            Some(backend) if PendingState::Delayed.matches(state) => backend.list_queue(self, queue, is_for_view).await,
+            _ => Ok(Vec::new()),
         }
     }
 }

@@ -157,8 +157,10 @@ impl Receive {
 
     /// Its queue, if it takes whatever is next in that.
     pub(crate) fn unfiltered_queue(&self, context: &Context) -> Option<u32> {
-        let is_unfiltered = !self.names_a_group() && !matches!(self.span, Span::Part(_));
-        context.catalog().queues.get(&self.queue).map(|queue| queue.number).filter(|_| is_unfiltered)
+        if self.names_a_group() || matches!(self.span, Span::Part(_)) {
+            return None;
+        }
+        context.catalog().queues.get(&self.queue).map(|queue| queue.number)
     }
 
     /// Reads ready rows. The conversations of a group come by descending priority; in each,
@@ -172,7 +174,8 @@ impl Receive {
             add_history(work, &queue, &mut received)?;
             add_precedents(work, &queue, &mut received)?;
         }
-        if let Some(attach) = attach.filter(|_| queue.is_saga)
+        if queue.is_saga
+            && let Some(attach) = attach
             && let (Some(rows), Some(consume)) = (received.rows.first_mut(), received.consumes.first())
         {
             let lane = work.require_conversation(consume.side.conversation)?;

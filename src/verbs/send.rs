@@ -42,7 +42,9 @@ impl Verb for Send {
 
     fn check(&self, now: Instant) -> Result<()> {
         self.check_options()?;
-        self.delay.map_or(Ok(()), |delay| delay.check_units(now))?;
+        if let Some(delay) = self.delay {
+            delay.check_units(now)?;
+        }
         check_duration("timeToLive", self.time_to_live, now)
     }
 

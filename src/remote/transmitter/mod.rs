@@ -203,7 +203,8 @@ fn may_call(core: &Core, route: &Route) -> bool {
 }
 
 fn pick(core: &Core, route: &Route, slots: &Slots, is_slow: bool) -> Pick {
-    let (mut services, mut claimed) = (core.routes.services(&route.name), None);
+    let mut services = core.routes.services(&route.name);
+    let mut claimed = None;
     if let Services::AllBut(others) = &mut services {
         others.append(&mut route.claims.denied(core.host.pulse.clock.now()));
         // A service called "*" has the role that this route already holds.

@@ -42,7 +42,10 @@ impl Transaction {
     /// One dry run of a verb. With `marks`, also stores the mark of an attempt on the rows that it receives.
     async fn dry_run(&self, verb: &dyn Verb, call: u64, changes: &mut ChangeSet, marks: bool) -> VerbResult<Ran> {
         let receive = verb.downcast::<Receive>();
-        let mode = receive.filter(|_| marks).map_or(Mode::ReadOnly, |receive| self.mode_of_mark(&receive.queue));
+        let mode = match receive {
+            Some(receive) if marks => self.mode_of_mark(&receive.queue),
+            _ => Mode::ReadOnly,
+        };
         let mut begun = None;
         let purpose = Purpose::DryRun(self.number);
         let scope: &[StoreName] = if verb.needs().stores == Stores::Lookups { &StoreName::ALL } else { &VIEWED };

@@ -108,7 +108,9 @@ impl Verb for Enqueue {
 
     fn check(&self, now: Instant) -> Result<()> {
         self.check_options()?;
-        self.options.delay.map_or(Ok(()), |delay| delay.check_units(now))?;
+        if let Some(delay) = self.options.delay {
+            delay.check_units(now)?;
+        }
         check_duration("timeToLive", self.options.time_to_live, now)?;
         check_duration("dedupeWindow", self.options.dedupe_window, now)
     }
