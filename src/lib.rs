@@ -82,8 +82,8 @@ pub mod prelude {
     #[doc(no_inline)]
     pub use crate::client::{
         Client, ClientError, Contract, Conversation, ConversationHandle, DialogEvent, ErrorCode, Filter, Finally,
-        HandlerError, Message, MessageId, OutcomeState, PendingMessage, PendingState, Queue, RunState, Saga, Service,
-        StepContext, StepName, Transaction, UndoContext, Worker,
+        HandlerError, Message, MessageId, OutcomeState, PendingMessage, PendingState, Queue, Repeat, RunState, Saga,
+        Service, StepContext, StepName, Transaction, UndoContext, Worker,
     };
 }
 

@@ -29,10 +29,13 @@ const EXPORTS: &str = "src/wasm/exports.rs";
 const COMMAND: &str = "SAVE_TYPES=1 cargo test --test boundary";
 
 /// The constants that the package needs too: the name there, then the file and the name in Rust.
-const CONSTANTS: [(&str, &str, &str); 4] = [
+const CONSTANTS: [(&str, &str, &str); 7] = [
     ("ERROR_QUEUE", "src/model/definitions/mod.rs", "ERROR_QUEUE"),
     ("LEASE_MS", "src/context/lease.rs", "LIFE"),
     ("RESERVED_HEADERS", "src/model/message.rs", "RESERVED"),
+    ("SERIES_HEADER", "src/model/series.rs", "SERIES"),
+    ("SCHEDULED_FOR_HEADER", "src/model/series.rs", "SCHEDULED_FOR"),
+    ("MISSING_RESULT", "src/saga/attempt.rs", "MISSING_RESULT"),
     ("RESERVED_HEADER_PREFIX", "src/model/message.rs", "RESERVED_PREFIX"),
 ];
 

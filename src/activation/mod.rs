@@ -31,9 +31,7 @@ use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Error, Value};
 use crate::broker::Broker;
-use crate::context::host::Host;
-use crate::model::notification::Subjects;
-use crate::model::{Assessment, Failure, Recoverability, Report, Rows, Thrown};
+use crate::model::{Assessment, Failure, Notification, Recoverability, Report, Rows, Thrown};
 use crate::runtime::skipper::Unknown;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::receive::Attach;
@@ -61,8 +59,10 @@ pub(crate) trait QueueOwner {
     /// In place of a call of the handler. It may make one, with a task.
     fn attempt<'a>(&'a self, activation: &'a Activation, call: &'a Call) -> LocalBoxFuture<'a, Handled>;
 
-    /// A commit of any context has changed these subjects of the queue.
-    fn notified(&self, host: &Host, subjects: &Subjects);
+    fn started(&self, activation: &Activation);
+
+    /// It gets every notification of its broker, from any context.
+    fn notified(&self, activation: &Activation, notification: &Notification);
 }
 
 impl fmt::Debug for dyn QueueOwner {

@@ -100,6 +100,9 @@ impl Activation {
     /// # Errors
     /// `QueueNotFound`, `Closed`, `Terminated`, `VersionTooNew`, and `InvalidArgument` for a saga's queue; in a drain, any error of a receive.
     pub(crate) async fn run(self: Rc<Self>) -> Result<()> {
+        if let Some(owner) = &self.settings.owner {
+            owner.started(&self);
+        }
         while !self.is_stopping() || self.readers() > 0 {
             self.is_woken.set(false);
             if let Err(error) = self.tick().await {
@@ -138,7 +141,7 @@ impl Activation {
         self.state.get().readers
     }
 
-    pub(super) fn is_stopping(&self) -> bool {
+    pub(crate) fn is_stopping(&self) -> bool {
         self.state.get().phase == Phase::Stopping
     }
 
@@ -284,13 +287,13 @@ impl Activation {
 }
 
 impl Observer for Activation {
-    fn notified(&self, Notification { queues, enqueued, subjects, .. }: &Notification) {
+    fn notified(&self, notification: &Notification) {
         use Activity::{Change, Work};
-        let is_enqueued = enqueued.contains(&self.settings.queue);
-        if is_enqueued || queues.contains(&self.settings.queue) {
-            if let Some(owner) = &self.settings.owner {
-                owner.notified(&self.broker.core.host, subjects);
-            }
+        if let Some(owner) = &self.settings.owner {
+            owner.notified(self, notification);
+        }
+        let is_enqueued = notification.enqueued.contains(&self.settings.queue);
+        if is_enqueued || notification.queues.contains(&self.settings.queue) {
             self.backlog.note(if is_enqueued { Work } else { Change });
             self.dispatch(Event::Activity(if is_enqueued || self.may_find_more() { Work } else { Change }));
         }

@@ -18,6 +18,11 @@ pub trait Clock {
     fn monotonic(&self) -> Option<f64> {
         None
     }
+
+    /// By how many milliseconds the local time is ahead of UTC at an instant.
+    fn utc_offset(&self, _at: Instant) -> f64 {
+        0.0
+    }
 }
 
 /// A source of timeouts.

@@ -13,6 +13,7 @@ use super::platform::format;
 use super::shape::Shape;
 use super::variant;
 use crate::base::{Body, ErrorCode, Ids, Value};
+use crate::model::series::{SCHEDULED_FOR, SERIES};
 use crate::model::{DEFAULT, OutgoingMessage};
 
 /// The packings of the npm package that Rust can read: see `pkg/src/broker/body/blobs.ts`.
@@ -82,7 +83,8 @@ fn unreadable<T>(name: &str, problem: &str) -> ClientError {
 }
 
 pub(super) fn headers(stored: &Value) -> BTreeMap<String, String> {
-    let entries = stored.entries().into_iter().flatten();
+    let entries =
+        stored.entries().into_iter().flatten().filter(|(name, _)| ![SERIES, SCHEDULED_FOR].contains(&&**name));
     entries.filter_map(|(name, value)| Some((name.to_string(), value.text()?))).collect()
 }
 

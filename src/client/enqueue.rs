@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::body::Draft;
 use super::error::Result;
 use super::id::MessageId;
+use super::repeat::Repeat;
 use super::scope::Scope;
 use super::time::{instant, millis};
 use crate::model::{Delay, Dependency};
@@ -74,6 +75,18 @@ impl Enqueue {
     /// [`delay`](Self::delay) until a time. See [`Client::now`](super::Client::now).
     pub fn deliver_at(mut self, time: SystemTime) -> Self {
         self.options.delay = Some(Delay::At(instant(time)));
+        self
+    }
+
+    /// Makes the message a series: it enters the queue again and again, each time with a new id. It needs a
+    /// [`key`](Self::key), and a key has one series, so call this at every start of the app. With the same rule, the series
+    /// keeps its next time, and takes this body. [`delay`](Self::delay) or [`deliver_at`](Self::deliver_at) names the
+    /// first occurrence of a new series. Cancelling the key ends it.
+    ///
+    /// An occurrence is left out while an earlier one is not done. One that fails for good moves to the error queue.
+    /// A series can't have `after` or `dedupe_id`, and can't be staged.
+    pub fn repeat(mut self, repeat: Repeat) -> Self {
+        self.options.repeat = Some(repeat.into_option());
         self
     }
 

@@ -18,8 +18,9 @@ use crate::base::ErrorCode;
 use crate::client::error::ClientError;
 use crate::client::refusals::is_refusal;
 use crate::client::time::millis;
-use crate::model::{Assessment, Failure, FailureKind, Finally, Report, Thrown};
+use crate::model::{Assessment, Failure, FailureKind, Finally, Reason, Report, Thrown};
 use crate::runtime::skipper::Unknown;
+use crate::saga::MISSING_RESULT;
 
 /// Longer texts of errors are cut, as in the npm package.
 const LONGEST_TEXT: usize = 16_384;
@@ -56,6 +57,8 @@ pub struct HandlerError {
     gives_up: bool,
     /// The place of a message in its call, if that message is left to another release.
     skipped: Option<usize>,
+    /// A saga's step has asked for a result that its run lacks.
+    lacks_result: bool,
 }
 
 impl HandlerError {
@@ -113,6 +116,10 @@ impl HandlerError {
         Self { applied: Some(1), ..Self::give_up(reason) }
     }
 
+    pub(super) fn missing_result(reason: &str) -> Self {
+        Self { lacks_result: true, ..Self::give_up(reason) }
+    }
+
     /// Too many attempts have ended with their tab. Unlike `give_up`, this leaves `RetryForever` in force.
     pub(super) fn poison(reason: &str) -> Self {
         Self::new(FailureKind::Unrecoverable, "UnrecoverableError", &reason)
@@ -130,6 +137,7 @@ impl HandlerError {
             pauses_queue: false,
             gives_up: false,
             skipped: None,
+            lacks_result: false,
         }
     }
 
@@ -172,10 +180,11 @@ impl RetryPolicy {
             policy.recoverability.finally = Finally::KeepOrder;
             policy.holds = false;
         }
+        let reason = error.lacks_result.then(|| Reason::new(MISSING_RESULT));
         Failed {
             failure: error.failure(message_id, &self.queue, &self.broker),
             report: Report { is_firm: error.pauses_queue, ..Report::default() },
-            assessment: Assessment { applied: error.applied, ..Assessment::default() },
+            assessment: Assessment { applied: error.applied, reason, ..Assessment::default() },
             policy: Some(policy),
         }
     }

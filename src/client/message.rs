@@ -13,6 +13,7 @@ use super::contract::Untyped;
 use super::dead_letter::DeadLetter;
 use super::error::Result;
 use super::id::{ConversationHandle, GroupId, MessageId};
+use super::repeat::scheduled_for;
 use super::time::system_time;
 use crate::base::{Instant, Value};
 use crate::model::archive::DropCause;
@@ -40,6 +41,8 @@ pub struct Message<T, S = Untyped> {
     pub group: GroupId,
     /// When it entered the queue.
     pub enqueued_at: SystemTime,
+    /// Of an occurrence of a [series](super::Enqueue::repeat): when it was due.
+    pub scheduled_for: Option<SystemTime>,
     /// How many attempts have failed. "Retry later" does not count.
     pub attempts: u64,
     dead_letter: Option<Box<DeadLetter>>,
@@ -56,6 +59,7 @@ impl<T, S> Message<T, S> {
             conversation: ConversationHandle::of(&row.conversation_handle),
             group: GroupId::of(&row.conversation_group_id),
             enqueued_at: system_time(row.message_enqueue_time),
+            scheduled_for: scheduled_for(&row.headers),
             attempts: row.attempts,
             dead_letter: failed.as_deref().map(DeadLetter::new).map(Box::new),
         }

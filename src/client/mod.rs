@@ -62,6 +62,7 @@ mod receive;
 mod refusals;
 mod release;
 mod remote;
+mod repeat;
 mod retained;
 mod saga;
 mod scope;
@@ -103,8 +104,11 @@ pub use pending::{Filter, PendingMessage};
 pub use queue::{Queue, QueueBuilder};
 pub use receive::Receive;
 pub use remote::*;
+pub use repeat::Repeat;
 pub use retained::Retained;
-pub use saga::{Run, RunEvent, RunFilter, RunOutcome, Saga, SagaBuilder, StartRun, StepContext, StepName, UndoContext};
+pub use saga::{
+    Run, RunEvent, RunFilter, RunOutcome, Saga, SagaBuilder, StartRun, StepContext, StepName, UndoContext, Wait,
+};
 pub use select::RowFilter;
 pub use service::{Service, ServiceBuilder};
 pub use stats::Stats;

@@ -12,6 +12,7 @@ use super::dead_letter::DeadLetter;
 use super::error::{ClientError, Result};
 use super::id::{ConversationHandle, MessageId};
 use super::message::{DialogEvent, system_event};
+use super::repeat::Repeat;
 use super::time::system_time;
 use crate::activation::backoff::EVERYWHERE;
 use crate::base::ErrorCode;
@@ -107,6 +108,8 @@ pub struct PendingMessage<T> {
     pub last_error: Option<String>,
     /// When a delayed or retrying message becomes ready.
     pub due_at: Option<SystemTime>,
+    /// The rule of the [series](super::Enqueue::repeat) that it belongs to.
+    pub repeat: Option<Repeat>,
     /// The message that it waits for: a dependency, or the first of its key.
     pub blocked_by: Option<MessageId>,
     /// Whether an earlier attempt may have taken effect.
@@ -145,6 +148,7 @@ impl<T: DeserializeOwned> PendingMessage<T> {
             attempts: failed.filter(|_| row.last_error.is_none()).map_or(row.attempts, |failed| failed.attempts),
             last_error: last_error(row).or_else(|| failed.map(|failed| failed.error.message.to_string())),
             due_at: row.due_at.map(system_time),
+            repeat: Repeat::of(&row.headers),
             blocked_by: row.blocked_by().map(MessageId::of),
             may_be_applied: row.may_be_applied() || failed.is_some_and(|failed| failed.may_be_applied),
             dead_letter: failed.map(DeadLetter::new).map(Box::new),

@@ -68,6 +68,7 @@ pub struct TestClock(Rc<State>);
 #[derive(Debug, Default)]
 struct State {
     now: Cell<Instant>,
+    utc_offset: Cell<f64>,
     sleepers: RefCell<Vec<Sleeper>>,
     clients: RefCell<Vec<Rc<Attached>>>,
 }
@@ -109,6 +110,11 @@ impl TestClock {
     /// The clock's time.
     pub fn now(&self) -> SystemTime {
         system_time(self.0.now.get())
+    }
+
+    /// Changes the time zone, which is UTC at first. `minutes` is 60 for Berlin in winter, and -300 for New York.
+    pub fn set_utc_offset(&self, minutes: i16) {
+        self.0.utc_offset.set(f64::from(minutes) * 60_000.0);
     }
 
     /// Resolves once the clock has advanced by `time` from this call. Await it in a handler, a transport or a delayed
@@ -201,6 +207,10 @@ impl Default for TestClock {
 impl Clock for State {
     fn now(&self) -> Instant {
         self.now.get()
+    }
+
+    fn utc_offset(&self, _: Instant) -> f64 {
+        self.utc_offset.get()
     }
 }
 

@@ -34,6 +34,8 @@ pub(crate) struct AttemptCounts {
     pub(crate) was_begun: bool,
     pub(crate) in_flight: InFlight,
     pub(crate) best: Option<Progress>,
+    /// Only in a saga: the attempts that have begun, however they have ended, except those that have called nothing.
+    pub(crate) begun: u64,
 }
 
 /// How far an attempt has come, in the handler's own unit.
@@ -58,9 +60,16 @@ impl AttemptCounts {
         attempt_counts.push(Value::from(self.was_begun));
         let InFlight { received, returned, reader, is_waiting } = self.in_flight;
         attempt_counts.extend(record::values(&[received, returned, reader]));
-        attempt_counts.extend((is_waiting || self.best.is_some()).then(|| Value::from(is_waiting)));
+        if is_waiting || self.best.is_some() || self.begun > 0 {
+            attempt_counts.push(Value::from(is_waiting));
+        }
         if let Some(Progress { row: (class, number), amount }) = self.best {
             attempt_counts.extend([Value::from(amount), Value::from(class == Class::System), record::value(number)]);
+        } else if self.begun > 0 {
+            attempt_counts.push(Value::null());
+        }
+        if self.begun > 0 {
+            attempt_counts.push(record::value(self.begun));
         }
         Value::list(attempt_counts)
     }
@@ -83,7 +92,8 @@ impl AttemptCounts {
             }
             None => None,
         };
-        Ok(Self { epoch, rollbacks, unfinished, was_begun, in_flight, best })
+        let begun = fields.optional_number()?.unwrap_or(0);
+        Ok(Self { epoch, rollbacks, unfinished, was_begun, in_flight, best, begun })
     }
 }
 

@@ -74,6 +74,9 @@ pub struct Assessment {
     /// Of a saga's run: what was due.
     #[serde(skip)]
     pub call: Option<FailedCall>,
+    /// Of a saga's run: the number of its lane's next row when the attempt began.
+    #[serde(skip)]
+    pub next_row: Option<u64>,
 }
 
 /// What earlier attempts and their [`Assessment`]s mean for the messages of a receive.

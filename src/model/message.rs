@@ -352,8 +352,9 @@ pub mod system {
     }
 }
 
-/// The header names, and the prefix, that are reserved for the error queue.
-const RESERVED: [&str; 4] = ["FailedQ", "TimeOfFailure", "ProcessingEndpoint", "Retries"];
+/// The header names, and the prefix, that are reserved for the error queue and for a series.
+const RESERVED: [&str; 6] =
+    ["FailedQ", "TimeOfFailure", "ProcessingEndpoint", "Retries", "PocketBroker.Series", "PocketBroker.ScheduledFor"];
 
 const RESERVED_PREFIX: &str = "ExceptionInfo.";
 

@@ -45,6 +45,7 @@ pub(crate) mod relay;
 pub(crate) mod row_filter;
 pub(crate) mod rows;
 pub(crate) mod sequences;
+pub(crate) mod series;
 pub(crate) mod stats;
 pub(crate) mod time_units;
 pub(crate) mod visibility;

@@ -256,7 +256,8 @@ fn keep_last(entries: &mut Vec<(Rc<str>, &'static str)>) {
 /// A message between contexts about a leader role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ElectionMessage {
-    /// The name of the leader role: "poller", or "route:" and the name of the remote service.
+    /// The name of the leader role: "poller", or "route:" and the name of the remote service. Sagas ask for a step in the
+    /// same way, by a name that begins with "saga:".
     pub role: Rc<str>,
     /// The kind of message.
     pub kind: RoleKind,

@@ -12,7 +12,7 @@ use crate::model::record::{self, Fields, Read};
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Reason {
-    /// One of the constants below, or a name of the handler's. The engine decides nothing by it.
+    /// One of the constants below, or a name of the handler's. Only a saga decides by it.
     pub kind: Rc<str>,
     /// The HTTP status that the attempt got.
     pub status: Option<u64>,

@@ -37,6 +37,8 @@ pub(crate) struct Numbers {
     pub(crate) has_logs: bool,
     /// `None`: unknown until no message is delayed, because an older version or a repair has written this record.
     pub(crate) delayed_by_queue: Option<DelayedCounts>,
+    /// The UTC offset by which the daily series were planned. `None`: there is none.
+    pub(crate) utc_offset: Option<f64>,
 }
 
 /// How many enqueued messages the built-in delayed store has for each queue. No count is 0.
@@ -90,6 +92,7 @@ impl Default for Numbers {
             outcomes_stamp: 0,
             has_logs: false,
             delayed_by_queue: None,
+            utc_offset: None,
         }
     }
 }
@@ -120,6 +123,7 @@ impl Numbers {
             numbers.has_logs = fields.flag()?;
             let stored = DelayedCounts::read(&fields.any()).ok();
             numbers.delayed_by_queue = if numbers.delayed == 0 { Some(DelayedCounts::default()) } else { stored };
+            numbers.utc_offset = if numbers.delayed == 0 { None } else { fields.any().number() };
             Ok(())
         };
         read().map_err(|problem: record::Unreadable| problem.at(StoreName::Meta, &Self::key()))?;
@@ -132,9 +136,12 @@ impl Numbers {
         record.push(record::value(self.delayed));
         record.push(Value::from(self.waited));
         record.extend(record::values(&[self.delayed_nodes, self.outcomes_stamp]));
-        match self.delayed_by_queue.as_ref().filter(|_| self.delayed > 0) {
-            Some(counts) => record.extend([Value::from(self.has_logs), counts.record()]),
-            None => record.extend(self.has_logs.then(|| Value::from(true))),
+        if self.delayed > 0 {
+            let counts = self.delayed_by_queue.as_ref().map_or_else(Value::null, DelayedCounts::record);
+            record.extend([Value::from(self.has_logs), counts]);
+            record.extend(self.utc_offset.map(Value::from));
+        } else if self.has_logs {
+            record.push(Value::from(true));
         }
         Value::list(record)
     }

@@ -86,6 +86,11 @@ pub(crate) fn time_out(
     name: Rc<str>,
     body: Body,
 ) -> VerbResult<()> {
+    // A saga's run is its rows in sequence, so its timer becomes an event of the kind that it is named after.
+    if work.queue_of(conversation.require_side(role)?.service)?.is_saga {
+        let row = system_row(work, &name, body);
+        return arrive(work, conversation, role, vec![row], false);
+    }
     let row = system_row(work, system::DIALOG_TIMER, body);
     arrive_own(work, conversation, role, System::DialogTimer, row)?;
     if let Some(added) = conversation.side_mut(role).as_mut().and_then(|side| side.system.last_mut()) {

@@ -6,18 +6,20 @@
 //! less the time that this context has seen pass ([`crate::context::stamp_ages`]). That is never early, so any number of
 //! contexts may scan. Leases are checked separately, by their expiry time ([`crate::context::lease`]).
 //!
+//! The same scan moves the message of a series whose time has changed with the clock or the time zone.
+//!
 //! The part of a wait that passed before a reload, or while the device slept, may therefore be waited again. A context
 //! reads its clock at least once a minute, so it may miss a smaller change. A clock that is set forward can't be told
 //! from sleep, so that counts as time that has passed.
 
-use crate::base::{BLUR, Body, EndpointId, Instant, Result, Value};
+use crate::base::{BLUR, Body, Clock, EndpointId, Instant, Result, Value};
 use crate::model::countdown::Countdown;
 use crate::model::delayed::run::Run;
 use crate::model::delayed::{Place, all_messages};
 use crate::model::due::{retry_record, timer_countdown};
 use crate::model::{Delayed, Due, DueKind, NEVER, Number, Numbers};
 use crate::rules::delayed::change::{self, Found};
-use crate::rules::delayed::runs;
+use crate::rules::delayed::{runs, series};
 use crate::rules::resume;
 use crate::store::{Bound, Key, Range, StoreName, Tx};
 use crate::work::{Interrupt, VerbResult, Work, for_all, pass_over};
@@ -44,18 +46,23 @@ fn is_in_future(since: Instant, now: Instant) -> bool {
     since > now + BLUR
 }
 
-/// Whether there may be waits that began in the future.
-pub(crate) fn are_too_long(work: &mut Work<'_>) -> VerbResult<bool> {
-    let now = work.now;
-    work.numbers().map(|numbers| is_in_future(numbers.waited, now))
+/// Whether there may be waits that began in the future, or series that were planned in another time zone.
+fn is_outdated(numbers: &Numbers, now: Instant, clock: &dyn Clock) -> bool {
+    is_in_future(numbers.waited, now) || numbers.utc_offset.is_some_and(|offset| offset != clock.utc_offset(now))
 }
 
-/// [`are_too_long`] for the poller, outside a unit of work. Returns `now` if a poll is needed, and the next stamp.
-pub(crate) async fn next(tx: &Tx, now: Instant) -> Result<(Option<Instant>, u64)> {
+pub(crate) fn needs_scan(work: &mut Work<'_>) -> VerbResult<bool> {
+    let Work { now, context, .. } = *work;
+    work.numbers().map(|numbers| is_outdated(&numbers, now, &*context.host.clock))
+}
+
+/// [`needs_scan`] for the poller, outside a unit of work. Returns `now` if a poll is needed, and the next stamp.
+pub(crate) async fn next(tx: &Tx, clock: &dyn Clock) -> Result<(Option<Instant>, u64)> {
+    let now = clock.now();
     let record = tx.get(StoreName::Meta, &Numbers::key()).await?;
     // An unreadable record is repaired by the next verb that needs it.
     let numbers = Numbers::read(record.as_ref()).unwrap_or_default();
-    Ok((is_in_future(numbers.waited, now).then_some(now), numbers.next_stamp()))
+    Ok((is_outdated(&numbers, now, clock).then_some(now), numbers.next_stamp()))
 }
 
 /// The position of a pass over all that is not due yet: first the delayed messages, then the due rows.
@@ -90,7 +97,11 @@ impl Scan {
         }
         scan.after = scan.due_rows(work, Range { lower, ..Range::all() })?;
         if scan.after.is_none() {
-            return work.change_numbers(|numbers| numbers.waited = now).map(|()| None);
+            work.change_numbers(|numbers| {
+                numbers.waited = now;
+                numbers.utc_offset = numbers.utc_offset.and(Some(clock.utc_offset(now)));
+            })?;
+            return Ok(None);
         }
         Ok(Some(scan))
     }
@@ -113,6 +124,7 @@ impl Scan {
             let Ok(run) = Run::read(key, record) else { continue };
             self.examined += run.messages.len();
             let Some(to) = run.messages.last().and_then(|last| self.shortened(work, last.place, last.countdown)) else {
+                for_all(run.messages.into_iter(), &mut |delayed| series::adjust(work, delayed))?;
                 continue;
             };
             runs::delete(work, &run)?;
@@ -190,7 +202,7 @@ pub(crate) fn move_timer(
     side.has_bodies |= body.is_large();
     let Some(timer) = side.timers.iter_mut().find(|timer| Due::timer(id, timer) == *due) else { return Ok(()) };
     (timer.at, timer.stamp) = (at, begin(work)?);
-    work.put_timer(id, timer, body, countdown);
+    work.put_timer(id, timer, body, Some(countdown));
     work.save(conversation);
     Ok(())
 }

@@ -61,7 +61,8 @@ pub(crate) fn count(work: &mut Work<'_>, id: EndpointId, attempt: Attempt) -> Ve
     let mut attempt_counts = before;
     match attempt {
         Attempt::Begun | Attempt::Activated => {
-            (attempt_counts.unfinished, attempt_counts.was_begun) = (attempt_counts.unfinished + 1, true)
+            (attempt_counts.unfinished, attempt_counts.was_begun) = (attempt_counts.unfinished + 1, true);
+            attempt_counts.begun += u64::from(queue.is_saga);
         }
         Attempt::Failed | Attempt::Withdrawn | Attempt::Unused => {
             attempt_counts.unfinished = attempt_counts.unfinished.saturating_sub(1)

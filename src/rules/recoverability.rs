@@ -21,6 +21,7 @@ use crate::model::{
     RETRY_KEY, Reason, Recoverability, Recovered, Report, Retry, due,
 };
 use crate::rules::consume::Consume;
+use crate::rules::delayed::series;
 use crate::rules::error_queue::Unread;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
@@ -191,16 +192,17 @@ impl Recover {
         if self.waits_for_ended_pause(work, side.service)? && decision.wait.is_some() {
             decision = Decision::retry_after(0.0);
         }
+        // The run was cancelled, retried or signalled during the attempt.
+        if self.assessment.next_row.is_some_and(|next| side.next_expected > next) {
+            retry.is_firm = false;
+            decision = Decision::retry_after(0.0);
+        }
+        let is_stuck = work.catalog.is_saga(side.service) && decision.is_final();
         if let Some(by) = self.assessment.retry_by {
             decision.wait = decision.wait.map(|wait| wait.min(by - work.now).max(0.0));
         }
-        let is_saga = work.catalog.is_saga(side.service);
-        // The run was cancelled during the attempt.
-        if is_saga && side.unread > 1 && !decision.is_final() {
-            decision = Decision::retry_after(0.0);
-        }
         let is_replaced = side.is_replaced(row);
-        if is_saga && decision.is_final() {
+        if is_stuck {
             lane::announce_result(work, &conversation)?;
         }
         work.save(conversation.clone());
@@ -211,7 +213,11 @@ impl Recover {
         let is_unordered = row.0 == Class::Received && conversation.is_unordered();
         let steps_aside = steps_aside || (is_unordered && decision.wait.is_some());
         let counted = Counted { id, handle: Rc::clone(&handle), retry, headers, steps_aside };
-        let recovered = self.carry_out(work, counted, decision)?;
+        let mut recovered = self.carry_out(work, counted, decision)?;
+        if is_stuck {
+            // The end of its wait is its deadline, and no retry.
+            recovered.retry_at = None;
+        }
         self.notify(work, message_id, handle, &recovered);
         Ok(recovered)
     }
@@ -257,12 +263,17 @@ impl Recover {
     /// Moves the row to the error queue or to a lane of its own, or stores its retry state where it is.
     fn carry_out(&self, work: &mut Work<'_>, counted: Counted, mut decision: Decision) -> VerbResult<Recovered> {
         let Counted { id, mut handle, mut retry, headers, steps_aside } = counted;
+        // A hold would stop its series.
+        let is_occurrence = decision.is_final() && series::is_occurrence(work, id, retry.row)?;
+        if is_occurrence {
+            decision = Decision::DEAD_LETTER;
+        }
         let mut leaving = None;
         if decision.next == Next::ErrorQueue || steps_aside {
             let unread = Unread::read(work, id, retry.row)?;
             if decision.next == Next::ErrorQueue && !unread.may_be_moved(work, &self.failure.queue)? {
                 decision = Decision::retry_after(LONGEST);
-            } else if decision.next == Next::ErrorQueue && self.keeps_order(work, id)? {
+            } else if decision.next == Next::ErrorQueue && !is_occurrence && self.keeps_order(work, id)? {
                 decision = Decision::HOLD;
             }
             leaving = Some(unread);

@@ -38,6 +38,9 @@ impl Marks {
             let Some(side) = lane.side_mut(id.role) else { continue };
             if side.attempt_counts.in_flight.reader == self.reader {
                 side.clear_in_flight(self.applied);
+                if self.applied == Some(0) {
+                    side.attempt_counts.begun = side.attempt_counts.begun.saturating_sub(1);
+                }
                 side.attempt_counts.was_begun &= self.skipped.is_none() || side.may_be_applied(side.first_message());
                 if let Some(expiry) = side.expiry.as_mut().filter(|expiry| expiry.is_deferred) {
                     expiry.at = work.now;

@@ -97,7 +97,7 @@ impl Core {
         let ((instance_id, birth, catalog, is_new), (due, stamp)) =
             transact(&*host.store, &scope, Mode::ReadWrite, async |tx| {
                 let (birth, read) = join(load::birth(tx, &*ids, &codec), sources.read(tx)).await;
-                Ok::<_, Error>((read.and(birth)?, first_due(tx, host.clock.now()).await?))
+                Ok::<_, Error>((read.and(birth)?, first_due(tx, &*host.clock).await?))
             })
             .await?;
         sources.is_new.set(is_new && !matches!(host.sharing, Sharing::Alone));

@@ -13,7 +13,7 @@ use std::rc::{Rc, Weak};
 use futures_util::FutureExt;
 use futures_util::future::{Either, LocalBoxFuture, select};
 
-use crate::base::{BLUR, BreakerState, Error, ErrorCode, Instant, Notifier, Result};
+use crate::base::{BLUR, BreakerState, Clock, Error, ErrorCode, Instant, Notifier, Result};
 use crate::model::NEVER;
 use crate::model::delayed::all_messages;
 use crate::rules::clock_skew;
@@ -94,9 +94,9 @@ impl Core {
 
     /// Rereads the earliest due time, in case a notification was missed.
     async fn look_up_next(self: &Rc<Self>) {
-        let now = self.host.clock.now();
+        let clock = &*self.host.clock;
         let first =
-            transact::<_, Error>(&*self.host.store, &FIRST_DUE, Mode::ReadOnly, async |tx| first_due(tx, now).await);
+            transact::<_, Error>(&*self.host.store, &FIRST_DUE, Mode::ReadOnly, async |tx| first_due(tx, clock).await);
         // A failed read is repeated after the next sleep. Only polls report errors.
         let Ok((due, stamp)) = first.await else { return };
         self.stamp_ages.note(stamp, &*self.host.clock);
@@ -268,11 +268,11 @@ const FIRST_DUE: [StoreName; 3] = [StoreName::Meta, StoreName::Due, StoreName::D
 
 /// The earliest time at which a due row, a delayed message or a clock that was set back needs a poll. Also returns the
 /// next stamp.
-pub(crate) async fn first_due(tx: &Tx, now: Instant) -> Result<(Option<Instant>, u64)> {
+pub(crate) async fn first_due(tx: &Tx, clock: &dyn Clock) -> Result<(Option<Instant>, u64)> {
     let mut due = tx.get_keys(StoreName::Due, &Range::all(), Some(1)).await?;
     due.extend(tx.get_keys(StoreName::Delayed, &all_messages(), Some(1)).await?);
     let due = due.iter().filter_map(|key| key.to_value().item(0).number());
-    let (set_back, stamp) = clock_skew::next(tx, now).await?;
+    let (set_back, stamp) = clock_skew::next(tx, clock).await?;
     Ok((due.chain(set_back).reduce(f64::min), stamp))
 }
 
@@ -296,7 +296,7 @@ async fn report_failure(core: &Rc<Core>, error: &Error) -> f64 {
 /// A poll fetches and dispatches in one storage transaction. Repeating only a read shows which of the two fails.
 async fn can_fetch(core: &Core) -> bool {
     let read = transact::<_, Error>(&*core.host.store, &FIRST_DUE, Mode::ReadOnly, async |tx| {
-        first_due(tx, core.host.clock.now()).await?;
+        first_due(tx, &*core.host.clock).await?;
         tx.get_range(StoreName::Delayed, &all_messages(), Some(1), Direction::Forward).await
     });
     read.await.is_ok()

@@ -7,7 +7,8 @@ use num_traits::ToPrimitive;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::rule::{Plan, PlannedStep, RunHistory};
+use super::plan::{Plan, PlannedStep};
+use super::rule::{DEADLINE, RunHistory};
 use crate::base::{Body, Instant, Value};
 use crate::model::expiry::NEVER;
 use crate::model::message::{Row, header_object};
@@ -24,7 +25,7 @@ pub(crate) enum EventKind {
     /// An attempt at a step may have taken effect, and no other one follows.
     Unanswered,
     Cancelled,
-    /// The deadline has passed.
+    /// The deadline has passed, or the timeout of a wait that has no other result.
     Expired,
     /// The next undo is one that the run was started without. From here on, a release that lacks it has to wait.
     UndoAdded,
@@ -33,10 +34,27 @@ pub(crate) enum EventKind {
     Abandoned,
     /// Nothing is left to run or to undo.
     Ended,
+    /// The run has reached a step that waits, and has no signal for it.
+    Waiting,
+    /// The value for a step that waits, which the run may not have reached yet.
+    Signalled,
+    /// A step that waits is done, and its result is the value of its signal.
+    Resumed,
+    TimedOut,
+    /// The step that is done was the pivot.
+    Pivoted,
+    /// `retry` was called during an attempt.
+    Retried,
+}
+
+impl EventKind {
+    pub(crate) fn message_type(self) -> &'static str {
+        TYPES.iter().find(|(kind, _)| *kind == self).map_or("", |(_, name)| name)
+    }
 }
 
 /// The message type of each kind.
-const TYPES: [(EventKind, &str); 10] = [
+const TYPES: [(EventKind, &str); 16] = [
     (EventKind::Started, "Started"),
     (EventKind::Done, "Done"),
     (EventKind::Refused, "Refused"),
@@ -47,6 +65,12 @@ const TYPES: [(EventKind, &str); 10] = [
     (EventKind::Undone, "Undone"),
     (EventKind::Abandoned, "Abandoned"),
     (EventKind::Ended, "Ended"),
+    (EventKind::Waiting, "Waiting"),
+    (EventKind::Signalled, "Signalled"),
+    (EventKind::Resumed, "Resumed"),
+    (EventKind::TimedOut, "TimedOut"),
+    (EventKind::Pivoted, "Pivoted"),
+    (EventKind::Retried, "Retried"),
 ];
 
 #[derive(Clone, Debug)]
@@ -70,17 +94,23 @@ impl Event {
         let mut headers = Vec::new();
         headers.extend(self.step.clone().map(|step| ("Step", step)));
         headers.extend(self.error.clone().map(|error| ("Error", error)));
-        if let Some(Plan { steps, deadline, keep }) = plan {
+        if let Some(Plan { steps, has_on_end, deadline, keep }) = plan {
             let (mut names, mut undos) = (String::new(), String::new());
             for step in steps {
                 names = names + &step.name + "\n";
                 undos.push(if step.has_undo { '1' } else { '0' });
+                if step.is_pivot {
+                    headers.push(("Pivot", Rc::clone(&step.name)));
+                }
             }
             headers.extend([("Steps", names.into()), ("Undos", undos.into())]);
+            if *has_on_end {
+                headers.push(("OnEnd", "1".into()));
+            }
             headers.extend(deadline.map(|at| ("Deadline", digits(at))));
             headers.extend(keep.map(|ms| ("Keep", digits(ms))));
         }
-        let message_type = TYPES.iter().find(|(kind, _)| *kind == self.kind).map_or("", |(_, name)| name).into();
+        let message_type = self.kind.message_type().into();
         let headers = (!headers.is_empty()).then(|| header_object(&headers).into());
         Row { message_type, id, time, expires: NEVER, headers, body: self.body.clone() }
     }
@@ -101,16 +131,25 @@ impl RunHistory {
         let start = rows.first()?;
         let number = |name| header(start, name)?.parse().ok().map(float);
         let names = header(start, "Steps")?;
+        let pivot = header(start, "Pivot");
         let mut steps = Vec::new();
         for (name, undo) in names.split('\n').zip(header(start, "Undos")?.bytes()) {
-            steps.push(PlannedStep { name: name.into(), has_undo: undo == b'1' });
+            let is_pivot = pivot.as_deref() == Some(name);
+            steps.push(PlannedStep { name: name.into(), has_undo: undo == b'1', is_pivot, ..PlannedStep::default() });
         }
-        let plan = Plan { steps, deadline: number("Deadline"), keep: number("Keep") };
-        let mut events = Vec::new();
+        let has_on_end = header(start, "OnEnd").is_some();
+        let plan = Plan { steps, has_on_end, deadline: number("Deadline"), keep: number("Keep") };
+        let mut events: Vec<Event> = Vec::new();
         for row in rows {
             let (kind, _) = TYPES.into_iter().find(|(_, name)| **name == *row.message_type)?;
-            let step = header(&row, "Step").map(Rc::from);
-            let error = header(&row, "Error").map(Rc::from);
+            let mut step = header(&row, "Step").map(Rc::from);
+            let mut error = header(&row, "Error").map(Rc::from);
+            // The row of a timer has no headers.
+            if kind == EventKind::TimedOut {
+                step = events.iter().rfind(|event| event.kind == EventKind::Waiting).and_then(|wait| wait.step.clone());
+            } else if kind == EventKind::Expired {
+                error.get_or_insert_with(|| DEADLINE.into());
+            }
             events.push(Event { kind, step, error, body: row.body, id: row.id, at: row.time });
         }
         Some(Self { plan, events })

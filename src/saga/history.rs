@@ -3,16 +3,23 @@
 use std::any::Any;
 use std::rc::Rc;
 
+use crate::base::{Body, Value};
+use crate::model::countdown::Countdown;
 use crate::model::lane::ROLE;
 use crate::model::message::{self, ABOVE_ALL_ROWS};
-use crate::model::{Class, Conversation, Due, Number, Run, due};
+use crate::model::{Class, Conversation, Due, Number, Retry, Run, Timer, due, record};
 use crate::rules::consume::Consume;
 use crate::rules::run_reader::copy_row;
-use crate::rules::{arrival, lane};
-use crate::saga::rule::{DAMAGED, KEEP};
-use crate::saga::{Event, Plan, RunHistory, RunState, SagaRun};
-use crate::store::StoreName;
+use crate::rules::{arrival, clock_skew, lane};
+use crate::saga::rule::Rest;
+use crate::saga::{Event, EventKind, Plan, RunHistory, SagaRun};
+use crate::store::{Key, Range, StoreName};
 use crate::work::{VerbResult, Work, for_all};
+
+/// How long an ended run is kept by default, in milliseconds: 30 days.
+const KEEP: f64 = 2_592_000_000.0;
+/// Why nothing follows from a history that has a gap.
+pub(super) const DAMAGED: &str = "A part of this run's history is lost, so the run can only be abandoned.";
 
 /// The service that has a saga's lanes.
 pub(crate) fn service_of(work: &mut Work<'_>, saga: &str) -> VerbResult<u32> {
@@ -52,24 +59,37 @@ fn assemble(work: &mut Work<'_>, lane: &Conversation, records: &[Rc<Run>]) -> Ve
     for run in records {
         for_all(0..run.count, &mut |index| copy_row(run, work, index).map(|row| rows.push(row)))?;
     }
+    // No flush comes between the verbs of a transaction.
+    while let Some(row) = work.changes.row(lane.id_of(ROLE), Class::Received, message::count(rows.len())) {
+        rows.push(row.clone());
+    }
     let side = lane.require_side(ROLE)?;
     let retry = side.retry.as_deref();
     let is_damaged = message::count(rows.len()) < side.next_expected;
-    Ok(RunHistory::of(rows).zip(id_of(lane)).map(|(history, id)| SagaRun {
+    let (Some(history), Some(id)) = (RunHistory::of(rows), id_of(lane)) else { return Ok(None) };
+    let later = usize::try_from(side.cursor + 1).ok().and_then(|next| history.events.get(next..)).unwrap_or_default();
+    let is_stuck = retry.is_some_and(is_stuck);
+    Ok(Some(SagaRun {
         id: Rc::clone(id),
         handle: lane.handle(ROLE),
-        state: match (is_damaged, lane.closes) {
-            (false, _) => history.state(retry.is_some_and(|retry| retry.is_on_hold())),
-            (true, None) => RunState::Stuck,
-            (true, Some(_)) => RunState::Abandoned,
-        },
+        is_overtaken: history.cause().is_some_and(|cause| later.iter().any(|event| event.id == cause.id)),
         history,
+        is_damaged,
+        is_closed: lane.closes.is_some(),
+        is_stuck,
+        was_stuck: retry.is_some_and(|retry| retry.was_on_hold),
         failure: if is_damaged { Some(DAMAGED.into()) } else { retry.and_then(|retry| retry.error.clone()) },
-        retry_at: retry.and_then(|retry| retry.retry_at()),
+        retry_at: if is_stuck { None } else { retry.and_then(Retry::retry_at) },
+        // A step whose `tx.fetch` has sent nothing is counted only as postponed.
+        attempts: side.attempt_counts.begun.max(retry.map_or(0, |retry| retry.postponed)),
         rows: side.next_expected,
-        is_overtaken: side.unread > 1,
         may_be_applied: side.may_be_applied(side.first_message()),
     }))
+}
+
+/// The wait of a stuck run is a hold, unless its deadline ends it. Then it is the only firm wait that is no postponement.
+pub(super) fn is_stuck(retry: &Retry) -> bool {
+    retry.is_on_hold() || (retry.until.is_some() && retry.is_firm && retry.postponed == 0)
 }
 
 fn id_of(lane: &Conversation) -> Option<&Rc<str>> {
@@ -102,14 +122,72 @@ pub(crate) fn retain(work: &mut Work<'_>, number: u64, left: u64) -> VerbResult<
     }
 }
 
-/// Ends a run whose last event has been added. It is deleted after `keep`.
-pub(crate) fn end(work: &mut Work<'_>, number: u64, keep: Option<f64>) -> VerbResult<()> {
-    retain(work, number, 0)?;
+/// After events were added to a run: ends the wait that it was in, and leaves it as `rest` says.
+pub(crate) fn settle(work: &mut Work<'_>, number: u64, ended_wait: Option<&Rc<str>>, rest: &Rest) -> VerbResult<()> {
+    if let Some(step) = ended_wait {
+        end_wait(work, number, step)?;
+    }
+    retain(work, number, u64::from(*rest == Rest::Ready))?;
     let mut lane = work.require_conversation(number)?;
-    let closes = (work.now + keep.unwrap_or(KEEP), work.claim(Number::Stamp, 1)?);
-    work.put_due(&Due::closes(number, closes), due::lifetime_record(number));
-    lane.closes = Some(closes);
-    lane::announce_result(work, &lane)?;
+    match rest {
+        Rest::Ready => return Ok(()),
+        Rest::Waiting { step, timeout, deadline } => {
+            let lookup = Value::list(vec![Value::from(1u32), record::value(number)]);
+            work.set_member(wait_lookup(&lane, step)?, Some(lookup));
+            if let Some(timeout) = *timeout {
+                let at = work.now + timeout;
+                begin_timer(work, &mut lane, EventKind::TimedOut, at, Some(Countdown::new(timeout)))?;
+            }
+            if let Some(deadline) = *deadline {
+                begin_timer(work, &mut lane, EventKind::Expired, deadline, None)?;
+            }
+        }
+        Rest::Closed { keep } => {
+            let closes = (work.now + keep.unwrap_or(KEEP), work.claim(Number::Stamp, 1)?);
+            work.put_due(&Due::closes(number, closes), due::lifetime_record(number));
+            lane.closes = Some(closes);
+            lane::announce_result(work, &lane)?;
+        }
+    }
     work.save(lane);
     Ok(())
+}
+
+/// The timer adds an event of this kind when it fires.
+fn begin_timer(
+    work: &mut Work<'_>,
+    lane: &mut Conversation,
+    kind: EventKind,
+    at: f64,
+    countdown: Option<Countdown>,
+) -> VerbResult<()> {
+    let timer = Timer { name: kind.message_type().into(), at, stamp: clock_skew::begin(work)? };
+    work.put_timer(lane.id_of(ROLE), &timer, &Body::none(), countdown);
+    lane.require_side_mut(ROLE)?.timers.push(timer);
+    Ok(())
+}
+
+/// Removes the timers and the lookup of a wait, if they are still there.
+fn end_wait(work: &mut Work<'_>, number: u64, step: &Rc<str>) -> VerbResult<()> {
+    let mut lane = work.require_conversation(number)?;
+    work.set_member(wait_lookup(&lane, step)?, None);
+    for timer in std::mem::take(&mut lane.require_side_mut(ROLE)?.timers) {
+        work.drop_due(&Due::timer(lane.id_of(ROLE), &timer));
+    }
+    work.save(lane);
+    Ok(())
+}
+
+/// A run that waits is neither ready nor failing, so only this record of `members` leads to it without a scan.
+fn wait_lookup(lane: &Conversation, step: &Rc<str>) -> VerbResult<Key> {
+    let service = lane.require_side(ROLE)?.service;
+    Ok(Key::list(["p".into(), service.into(), Key::Text(Rc::clone(step)), record::float(lane.number).into()]))
+}
+
+/// The lanes of the runs that have begun to wait at a step, or at any.
+pub(super) fn waiting(work: &mut Work<'_>, service: u32, step: Option<&Rc<str>>) -> VerbResult<Vec<u64>> {
+    let mut prefix = vec!["p".into(), service.into()];
+    prefix.extend(step.cloned().map(Key::Text));
+    let keys = work.get_keys(StoreName::Members, Range::prefix(prefix), None)?;
+    Ok(keys.iter().filter_map(|key| record::whole(&key.item(3)).ok()).collect())
 }

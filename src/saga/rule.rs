@@ -1,102 +1,38 @@
-//! The history of a run, and [what follows from it](RunHistory::next). This is pure: it reads and writes nothing.
+//! The history of a run, and what follows from it: the [next call](RunHistory::next), and the
+//! [events that need none](RunHistory::advance). This is pure: it reads and writes nothing.
 
 #[cfg(test)]
 mod tests;
 
 use std::rc::Rc;
 
-use serde::{Deserialize, Serialize};
-
 use super::event::{Event, EventKind};
-use crate::base::{Error, Instant, Result};
-use crate::model::definitions::check_name;
-use crate::model::time_units::{check_duration, check_instant};
+use super::plan::{Plan, PlannedStep};
+use crate::base::Instant;
 
-/// How long an ended run is kept by default, in milliseconds: 30 days.
-pub(crate) const KEEP: f64 = 2_592_000_000.0;
-/// How many steps a context takes at once by default.
-pub(crate) const READERS: u32 = 16;
-/// How long an attempt may go without an answer or a report of progress by default, in milliseconds: five minutes.
-pub(crate) const TIMEOUT: f64 = 300_000.0;
-/// How long an attempt may go on after a cancel or the deadline, in milliseconds. Then it counts as one without an answer.
-pub(crate) const GRACE: f64 = 30_000.0;
-/// Why nothing follows from a history that has a gap.
-pub(crate) const DAMAGED: &str = "A part of this run's history is lost, so the run can only be abandoned.";
-
-/// A step of a saga, without its functions.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct PlannedStep {
-    pub(crate) name: Rc<str>,
-    pub(crate) has_undo: bool,
-}
-
-/// What a run is started with, apart from its input.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
-pub(crate) struct Plan {
-    pub(crate) steps: Vec<PlannedStep>,
-    pub(crate) deadline: Option<Instant>,
-    /// In milliseconds from its end. Default: [`KEEP`].
-    pub(crate) keep: Option<f64>,
-}
-
-impl Plan {
-    pub(crate) fn check(&self, now: Instant) -> Result<()> {
-        if self.steps.is_empty() {
-            return Err(Error::invalid_argument("steps", "is empty. A saga needs at least one step"));
-        }
-        for (index, step) in self.steps.iter().enumerate() {
-            check_name("step", &step.name)?;
-            if step.name.contains('\n') {
-                return Err(Error::invalid_argument("step", "has a line break in its name"));
-            }
-            if self.steps.iter().take(index).any(|other| other.name == step.name) {
-                return Err(Error::invalid_argument("step", &format!("is called twice for \"{}\"", step.name)));
-            }
-        }
-        if self.keep.is_some_and(|keep| keep.is_nan() || keep <= 0.0) {
-            return Err(Error::invalid_argument("keep", "is not a duration above 0"));
-        }
-        check_duration("keep", self.keep, now)?;
-        check_instant("deadline", self.deadline, now)
-    }
-}
-
-/// Where a run stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum RunState {
-    /// It takes its steps, in order.
-    Running,
-    /// It undoes its steps, last first.
-    Compensating,
-    /// An undo was refused. The run waits until it is retried or abandoned.
-    Stuck,
-    /// It has ended, and every step is done.
-    Done,
-    /// It has ended, and every step that may have taken effect is undone.
-    Undone,
-    /// It was ended where it stood.
-    Abandoned,
-}
-
-impl RunState {
-    /// Whether the run is over for good.
-    pub fn has_ended(self) -> bool {
-        matches!(self, Self::Done | Self::Undone | Self::Abandoned)
-    }
-}
+pub(super) const DEADLINE: &str = "The deadline has passed.";
 
 /// What a run does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// Runs the step with this index.
+    /// Runs the step with this index, or waits at it.
     Run(usize),
     Undo(usize),
     End,
 }
 
-/// Everything that has happened to a run.
+/// Where a run stands once no event is due.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Rest {
+    /// A function is to be called.
+    Ready,
+    /// For a signal to this step. The timeout is in milliseconds.
+    Waiting { step: Rc<str>, timeout: Option<f64>, deadline: Option<Instant> },
+    /// Nothing is left to do. It is deleted after so many milliseconds.
+    Closed { keep: Option<f64> },
+}
+
+/// Everything that has happened to a run. It has the names of the steps that the run was started with.
 #[derive(Clone, Debug)]
 pub(crate) struct RunHistory {
     pub(crate) plan: Plan,
@@ -105,8 +41,8 @@ pub(crate) struct RunHistory {
 }
 
 impl RunHistory {
-    /// The rule of a saga. `release` has the steps of this context: an undo that it has added counts too.
-    pub(crate) fn next(&self, release: &[PlannedStep]) -> Next {
+    /// The rule of a saga. An undo that `release` has added counts too.
+    pub(crate) fn next(&self, release: &Plan) -> Next {
         let done = self.done();
         if self.cause().is_none() {
             return if done < self.plan.steps.len() { Next::Run(done) } else { Next::End };
@@ -114,24 +50,72 @@ impl RunHistory {
         let applied = self.position(&[EventKind::Done, EventKind::Unanswered]).map_or(0, |last| last + 1);
         let left = self.position(&[EventKind::Undone]).unwrap_or(applied);
         let has_undo = |step: &PlannedStep| {
-            let adds_undo =
-                |event: &Event| event.kind == EventKind::UndoAdded && event.step.as_ref() == Some(&step.name);
-            step.has_undo
-                || self.events.iter().any(adds_undo)
-                || release.iter().any(|own| own.name == step.name && own.has_undo)
+            let has_undo = step.has_undo
+                || self.find(EventKind::UndoAdded, &step.name).is_some()
+                || self.own(release, &step.name).is_some_and(|own| own.has_undo);
+            has_undo && self.find(EventKind::Resumed, &step.name).is_none()
         };
         self.plan.steps.iter().take(left).rposition(has_undo).map_or(Next::End, Next::Undo)
     }
 
+    /// Adds the events that are due without a call, and says what is left to do.
+    pub(crate) fn advance(&mut self, release: &Plan, now: Instant) -> Rest {
+        while let Some(event) = self.due_event(release, now) {
+            self.events.push(event);
+        }
+        if let Some(step) = self.waiting_for() {
+            let timeout = self.own(release, step).and_then(|own| own.timeout).filter(|timeout| timeout.is_finite());
+            Rest::Waiting { step: Rc::clone(step), timeout, deadline: self.deadline() }
+        } else if self.end().is_some() && !self.plan.has_on_end && !release.has_on_end {
+            Rest::Closed { keep: self.plan.keep }
+        } else {
+            Rest::Ready
+        }
+    }
+
+    /// What has to be recorded before the next call.
+    pub(crate) fn due_event(&self, release: &Plan, now: Instant) -> Option<Event> {
+        if self.end().is_some() {
+            return None;
+        }
+        if self.is_overdue(now) {
+            return Some(Event::new(EventKind::Expired, None, Some(DEADLINE)));
+        }
+        let next = self.next(release);
+        let Some(step) = self.step(next) else { return Some(Event::new(EventKind::Ended, None, None)) };
+        let event = |kind| Some(Event::new(kind, Some(step), None));
+        if let Next::Undo(_) = next {
+            return if next == self.next(&Plan::default()) { None } else { event(EventKind::UndoAdded) };
+        }
+        let wait = self.own(release, step).filter(|own| own.is_wait)?;
+        if self.find(EventKind::Signalled, step).is_some() {
+            event(EventKind::Resumed)
+        } else if self.open_wait().is_none() {
+            event(EventKind::Waiting)
+        } else if self.has_timed_out() && !wait.has_otherwise && !self.is_past_pivot() {
+            Some(Event::new(EventKind::Expired, Some(step), Some(&no_signal(&wait.name))))
+        } else {
+            None
+        }
+    }
+
     /// How many steps are done.
     pub(crate) fn done(&self) -> usize {
-        self.position(&[EventKind::Done]).map_or(0, |last| last + 1)
+        self.position(&[EventKind::Done, EventKind::Resumed]).map_or(0, |last| last + 1)
     }
 
     /// The step of the latest event of these kinds.
     fn position(&self, kinds: &[EventKind]) -> Option<usize> {
-        let latest = self.events.iter().rfind(|event| kinds.contains(&event.kind))?;
+        let latest = self.latest(kinds)?;
         self.plan.steps.iter().position(|step| Some(&step.name) == latest.step.as_ref())
+    }
+
+    fn latest(&self, kinds: &[EventKind]) -> Option<&Event> {
+        self.events.iter().rfind(|event| kinds.contains(&event.kind))
+    }
+
+    pub(crate) fn find(&self, kind: EventKind, step: &str) -> Option<&Event> {
+        self.events.iter().find(|event| event.kind == kind && event.step.as_deref() == Some(step))
     }
 
     pub(crate) fn step(&self, next: Next) -> Option<&Rc<str>> {
@@ -139,35 +123,69 @@ impl RunHistory {
         Some(&self.plan.steps.get(index)?.name)
     }
 
-    /// The event that has turned the run to compensating.
+    /// The name under which this run has a release's step.
+    pub(crate) fn name_of<'a>(&self, own: &'a PlannedStep) -> Option<&'a Rc<str>> {
+        own.names().find(|name| self.plan.step(name).is_some())
+    }
+
+    /// The step of a release that stands for one of this run's.
+    pub(crate) fn own<'a>(&self, release: &'a Plan, step: &Rc<str>) -> Option<&'a PlannedStep> {
+        let is_renamed = |own: &&PlannedStep| own.was.contains(step) && self.name_of(own) == Some(step);
+        release.step(step).or_else(|| release.steps.iter().find(is_renamed))
+    }
+
+    /// Whether the run or the release has a step as its pivot.
+    pub(crate) fn is_pivot(&self, release: &Plan, step: &Rc<str>) -> bool {
+        [self.plan.step(step), self.own(release, step)].into_iter().flatten().any(|step| step.is_pivot)
+    }
+
+    pub(crate) fn is_past_pivot(&self) -> bool {
+        self.latest(&[EventKind::Pivoted]).is_some()
+    }
+
+    /// The event that has turned the run to compensating. A pivot that is done overrules it.
     pub(crate) fn cause(&self) -> Option<&Event> {
         use EventKind::{Cancelled, Expired, Refused};
+        if self.is_past_pivot() {
+            return None;
+        }
         self.events.iter().find(|event| matches!(event.kind, Refused | Cancelled | Expired))
     }
 
-    /// What has to be recorded before the next call: that the deadline has passed, or that only `release` has the next undo.
-    pub(crate) fn due_event(&self, release: &[PlannedStep], now: Instant) -> Option<Event> {
-        if self.is_overdue(now) {
-            return Some(Event::new(EventKind::Expired, None, Some("The deadline has passed.")));
-        }
-        let next = self.next(release);
-        (next != self.next(&[])).then(|| Event::new(EventKind::UndoAdded, self.step(next), None))
+    /// The event that has settled how the run ends. Only `onEnd` can follow it.
+    pub(crate) fn end(&self) -> Option<&Event> {
+        self.latest(&[EventKind::Ended, EventKind::Abandoned])
+    }
+
+    /// Whether a cancel or the deadline can still turn the run to compensating.
+    pub(crate) fn can_turn(&self) -> bool {
+        self.cause().is_none() && self.end().is_none() && !self.is_past_pivot()
+    }
+
+    /// `None` if it no longer counts.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        if self.can_turn() { self.plan.deadline } else { None }
     }
 
     pub(crate) fn is_overdue(&self, now: Instant) -> bool {
-        self.cause().is_none() && self.plan.deadline.is_some_and(|deadline| deadline <= now)
+        self.deadline().is_some_and(|deadline| deadline <= now)
     }
 
-    /// `is_on_hold`: its unread event is.
-    pub(crate) fn state(&self, is_on_hold: bool) -> RunState {
-        match (self.events.last().map(|last| last.kind), self.cause()) {
-            (Some(EventKind::Abandoned), _) => RunState::Abandoned,
-            (Some(EventKind::Ended), None) => RunState::Done,
-            (Some(EventKind::Ended), Some(_)) => RunState::Undone,
-            _ if is_on_hold => RunState::Stuck,
-            (_, None) => RunState::Running,
-            (_, Some(_)) => RunState::Compensating,
-        }
+    /// The step at which the run has begun to wait, unless that is done.
+    pub(crate) fn open_wait(&self) -> Option<&Rc<str>> {
+        use EventKind::{Done, Resumed, Waiting};
+        self.latest(&[Waiting, Done, Resumed]).filter(|event| event.kind == Waiting)?.step.as_ref()
+    }
+
+    /// Whether the timeout has ended the open wait.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        use EventKind::{Done, Resumed, TimedOut, Waiting};
+        self.latest(&[Waiting, Done, Resumed, TimedOut]).is_some_and(|event| event.kind == TimedOut)
+    }
+
+    /// The step whose signal would let the run go on.
+    pub(crate) fn waiting_for(&self) -> Option<&Rc<str>> {
+        if self.has_timed_out() || self.cause().is_some() || self.end().is_some() { None } else { self.open_wait() }
     }
 
     /// The idempotency key of a call. It is made from the id of the start, so a later run with the same id has other keys.
@@ -182,44 +200,6 @@ impl RunHistory {
     }
 }
 
-/// A run as a view or a receive has read it.
-#[derive(Clone, Debug)]
-pub(crate) struct SagaRun {
-    pub(crate) id: Rc<str>,
-    /// That of its lane.
-    pub(crate) handle: Rc<str>,
-    pub(crate) history: RunHistory,
-    pub(crate) state: RunState,
-    /// Why the last attempt at the step in hand has failed.
-    pub(crate) failure: Option<Rc<str>>,
-    pub(crate) retry_at: Option<Instant>,
-    /// The number of the lane's next row.
-    pub(crate) rows: u64,
-    /// An event has come after the one that a reader gets. Only a cancel does that.
-    pub(crate) is_overtaken: bool,
-    /// An attempt at the call in hand is under way, or has ended and may have taken effect.
-    pub(crate) may_be_applied: bool,
-}
-
-impl SagaRun {
-    /// The step that it runs or undoes next, or at which it was abandoned. After a cancel, the attempt that is under way comes first.
-    pub(crate) fn step(&self) -> Option<&Rc<str>> {
-        let history = &self.history;
-        history.step(if self.is_overtaken && self.may_be_applied {
-            Next::Run(history.done())
-        } else {
-            history.next(&[])
-        })
-    }
-
-    /// Why it waits, or else why it is not going to be done.
-    pub(crate) fn last_error(&self) -> Option<&Rc<str>> {
-        let end = self.history.events.last().filter(|last| last.kind == EventKind::Abandoned);
-        self.failure.as_ref().or(end.or(self.history.cause()).and_then(|event| event.error.as_ref()))
-    }
-}
-
-/// The subject of the notification that a run was cancelled.
-pub(crate) fn cancel_subject(id: &str) -> Rc<str> {
-    format!("cancel:{id}").into()
+pub(super) fn no_signal(step: &str) -> String {
+    format!("The step \"{step}\" has had no signal within its timeout.")
 }

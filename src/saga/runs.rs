@@ -6,7 +6,7 @@ use num_traits::ToPrimitive;
 use serde::Deserialize;
 
 use super::history;
-use crate::base::{Result, sort};
+use crate::base::{Error, Result, sort};
 use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::record::float;
@@ -14,7 +14,7 @@ use crate::model::{Lane, ReadyEntry, Run};
 use crate::rules::failures::{self, Kept};
 use crate::rules::{by_key, lane};
 use crate::runtime::view::{Page, View, Viewpoint};
-use crate::saga::{RunState, SagaRun};
+use crate::saga::{Plan, RunState, SagaRun};
 use crate::store::{Key, Range, Source, StoreName};
 use crate::work::{VerbResult, Work, for_all};
 
@@ -23,10 +23,13 @@ const RECORDS: u32 = 1_024;
 
 /// Selects runs.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub(crate) struct RunFilter {
     pub(crate) id: Option<Rc<str>>,
     pub(crate) state: Option<RunState>,
+    pub(crate) waiting_for: Option<Rc<str>>,
+    /// The caller's. It gives the steps their names.
+    pub(crate) release: Plan,
 }
 
 /// The runs of a saga.
@@ -53,7 +56,8 @@ fn runs(
             let lane = lane::find(&Lane::of_run(service, id), work)?;
             Page { rows: lane.iter().map(|lane| lane.number).collect(), next: None }
         }
-        (None, Some(state)) if !state.has_ended() => Page { rows: unended(work, service, name)?, next: None },
+        _ if let Some(step) = &filter.waiting_for => Page { rows: waiting(work, service, filter, step)?, next: None },
+        (None, Some(state)) if !state.has_ended() => Page { rows: unended(work, service, name, state)?, next: None },
         _ => started_after(work, service, position.and_then(|position| position.first()?.to_u64()))?,
     };
     let mut lanes = by_key::read_all(work, &numbers)?;
@@ -61,20 +65,45 @@ fn runs(
     let mut rows = Vec::new();
     for_all(lanes.iter(), &mut |lane| {
         let skip = lane.side(ROLE).and_then(|side| work.context.skips.holding_up(lane.id_of(ROLE), side));
-        let run = history::read(work, lane)?.filter(|run| filter.state.is_none_or(|state| run.state == state));
-        rows.extend(run.map(|run| SagaRun { failure: skip.map(|skip| skip.reason).or(run.failure), ..run }));
+        let Some(run) = history::read(work, lane)? else { return Ok(()) };
+        let run = SagaRun { failure: skip.map(|skip| skip.reason).or(run.failure), ..run }.seen_by(&filter.release);
+        if filter.state.is_none_or(|state| run.state() == state)
+            && (filter.waiting_for.is_none() || run.history.waiting_for() == filter.waiting_for.as_ref())
+        {
+            rows.push(run);
+        }
         Ok(())
     })?;
     Ok(Page { rows, next })
 }
 
-/// The lanes that are ready, wait for a retry or are on hold.
-fn unended(work: &mut Work<'_>, service: u32, name: &Rc<str>) -> VerbResult<Vec<u64>> {
+/// The lanes that may wait at a step, under any of its names.
+fn waiting(work: &mut Work<'_>, service: u32, filter: &RunFilter, step: &Rc<str>) -> VerbResult<Vec<u64>> {
+    let own = filter.release.step(step).filter(|own| own.is_wait);
+    if own.is_none() && !filter.release.steps.is_empty() {
+        return Err(
+            Error::invalid_argument("waitingFor", &format!("\"{step}\" is no step of this saga that waits")).into()
+        );
+    }
+    let mut numbers = Vec::new();
+    let was = own.map_or(&[][..], |own| &own.was);
+    for_all(std::iter::once(step).chain(was), &mut |name| {
+        numbers.append(&mut history::waiting(work, service, Some(name))?);
+        Ok(())
+    })?;
+    Ok(numbers)
+}
+
+/// The lanes that are ready, wait for a retry or are on hold. Those that wait for a signal are only ever running.
+fn unended(work: &mut Work<'_>, service: u32, name: &Rc<str>, state: RunState) -> VerbResult<Vec<u64>> {
     let queue = work.queue_of(service)?.number;
     let mut numbers =
         failures::conversations(work, (None, Some(name)), Kept::InPlace, u32::MAX - 1)?.unwrap_or_default();
     for entry in work.read_range(StoreName::Turns, ReadyEntry::of_queue(queue), None, ReadyEntry::read)? {
         numbers.push(entry.side.conversation);
+    }
+    if state == RunState::Running {
+        numbers.append(&mut history::waiting(work, service, None)?);
     }
     Ok(sort::distinct(numbers))
 }

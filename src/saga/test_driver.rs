@@ -16,7 +16,7 @@ use crate::runtime::view::Query;
 use crate::saga;
 use crate::saga::runs::{RunFilter, Runs};
 use crate::saga::verbs::{ChangeRun, DefineSaga, RunAction, RunChange};
-use crate::saga::{EventKind, Plan, PlannedStep, RunState, SagaRun, Task};
+use crate::saga::{EventKind, Function, Plan, PlannedStep, RunState, SagaRun, Task};
 use crate::views::Extent;
 
 /// A run.
@@ -29,6 +29,7 @@ pub struct TestRun {
     pub results: Vec<(Rc<str>, Value)>,
     /// The steps whose undo has succeeded.
     pub undone: Vec<Rc<str>>,
+    pub waiting_for: Option<Rc<str>>,
     pub last_error: Option<Rc<str>>,
     pub retry_at: Option<Instant>,
     /// The time of its last event.
@@ -44,10 +45,11 @@ impl From<&SagaRun> for TestRun {
         };
         Self {
             id: Rc::clone(&run.id),
-            state: run.state,
+            state: run.state(),
             input: events.first().map_or_else(Value::undefined, |start| start.body.value.value()),
             results: steps(EventKind::Done).collect(),
             undone: steps(EventKind::Undone).map(|(step, _)| step).collect(),
+            waiting_for: run.history.waiting_for().cloned(),
             last_error: run.last_error().cloned(),
             retry_at: run.retry_at,
             changed_at: events.last().map(|last| last.at),
@@ -55,13 +57,15 @@ impl From<&SagaRun> for TestRun {
     }
 }
 
-/// A call of a step's `run` or `undo`.
+/// A call of a step's `run` or `undo`, or of `onEnd`. The `run` of a wait gives its `otherwise`.
 #[derive(Debug)]
 #[expect(missing_docs, reason = "as in the package")]
 pub struct StepCall {
     pub run: TestRun,
     pub step: Rc<str>,
     pub is_undo: bool,
+    pub is_on_end: bool,
+    pub attempt: u64,
     pub key: Rc<str>,
     pub run_key: Rc<str>,
     pub tx: Rc<Transaction>,
@@ -82,7 +86,7 @@ pub enum StepError {
     Interrupted,
 }
 
-type Function = Box<dyn Fn(StepCall) -> LocalBoxFuture<'static, Result<Value, StepError>>>;
+type Functions = Box<dyn Fn(StepCall) -> LocalBoxFuture<'static, Result<Value, StepError>>>;
 
 /// A saga in one context.
 #[expect(missing_debug_implementations, reason = "it holds a function")]
@@ -92,18 +96,17 @@ pub struct TestSaga {
 }
 
 impl TestSaga {
-    /// `steps`: the name of each, and whether it has an undo. `function` stands for all their functions.
+    /// `function` stands for the functions of all steps, and for `onEnd`.
     pub async fn define(
         broker: Rc<Broker>,
         name: &str,
-        steps: &[(&str, bool)],
+        (steps, has_on_end): (Vec<PlannedStep>, bool),
         max_readers: u32,
-        function: Function,
+        function: Functions,
     ) -> Result<Self> {
-        let steps: Vec<_> = steps.iter().map(|&(name, has_undo)| PlannedStep { name: name.into(), has_undo }).collect();
-        let plan = Plan { steps: steps.clone(), deadline: None, keep: None };
+        let plan = Plan { steps, has_on_end, ..Plan::default() };
         broker.call(DefineSaga { name: name.into(), plan: plan.clone() }).await?;
-        let settings = saga::settings(name.into(), steps, Some(max_readers));
+        let settings = saga::settings(name.into(), plan.clone(), Some(max_readers));
         let handler = Box::new(Steps { saga: name.into(), function });
         Ok(Self { activation: Activation::new(Rc::new(broker), settings, handler, || 0.5), plan })
     }
@@ -126,29 +129,37 @@ impl TestSaga {
         deadline: Option<Instant>,
         tx: Option<&Transaction>,
     ) -> Result<bool> {
-        self.change(id, RunAction::Start(Plan { deadline, ..self.plan.clone() }, Body::small(input)), tx).await
+        self.change(id, RunAction::Start(Body::small(input)), deadline, tx).await
+    }
+
+    /// False: the step takes no signal any more.
+    pub async fn signal(&self, id: &str, step: &str, value: Value, tx: Option<&Transaction>) -> Result<bool> {
+        self.change(id, RunAction::Signal(step.into(), Body::small(value)), None, tx).await
     }
 
     /// False: the run is not running.
     pub async fn cancel(&self, id: &str) -> Result<bool> {
-        self.change(id, RunAction::Cancel, None).await
+        self.change(id, RunAction::Cancel, None, None).await
     }
 
     /// False: the run does not wait.
     pub async fn retry(&self, id: &str) -> Result<bool> {
-        self.change(id, RunAction::Retry, None).await
+        self.change(id, RunAction::Retry, None, None).await
     }
 
     /// False: the run has ended.
     pub async fn abandon(&self, id: &str) -> Result<bool> {
-        self.change(id, RunAction::Abandon, None).await
+        self.change(id, RunAction::Abandon, None, None).await
     }
 
     /// The runs in a state, or all.
     pub async fn list(&self, state: Option<RunState>) -> Result<Vec<TestRun>> {
         let (mut runs, mut position) = (Vec::new(), None);
         loop {
-            let view = Runs(Rc::clone(&self.activation.settings.queue), RunFilter { id: None, state });
+            let view = Runs(
+                Rc::clone(&self.activation.settings.queue),
+                RunFilter { state, release: self.plan.clone(), ..RunFilter::default() },
+            );
             let page = self.activation.broker.list(view, position.as_deref(), Extent::All).await?;
             runs.extend(page.rows.iter().map(TestRun::from));
             position = page.next;
@@ -158,9 +169,15 @@ impl TestSaga {
         }
     }
 
-    async fn change(&self, id: &str, action: RunAction, tx: Option<&Transaction>) -> Result<bool> {
+    async fn change(
+        &self,
+        id: &str,
+        action: RunAction,
+        deadline: Option<Instant>,
+        tx: Option<&Transaction>,
+    ) -> Result<bool> {
         let saga = Rc::clone(&self.activation.settings.queue);
-        let call = ChangeRun { saga, id: id.into(), action };
+        let call = ChangeRun { saga, id: id.into(), action, plan: Plan { deadline, ..self.plan.clone() } };
         let answer = match tx {
             Some(tx) => tx.call(call).await?,
             None => self.activation.broker.call(call).await?,
@@ -171,7 +188,7 @@ impl TestSaga {
 
 struct Steps {
     saga: Rc<str>,
-    function: Function,
+    function: Functions,
 }
 
 impl Steps {
@@ -209,9 +226,11 @@ impl Handler for Steps {
                 return handled(Verdict::Unseen(None));
             };
             let step = StepCall {
-                run: (&*task.run).into(),
+                run: (&task.run).into(),
                 step: Rc::clone(&task.step),
-                is_undo: task.is_undo,
+                is_undo: task.function == Function::Undo,
+                is_on_end: task.function == Function::OnEnd,
+                attempt: task.run.attempts + 1,
                 key: Rc::clone(&task.key),
                 run_key: Rc::clone(&task.run_key),
                 tx: Rc::clone(&call.tx),

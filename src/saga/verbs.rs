@@ -3,15 +3,16 @@
 
 use std::rc::Rc;
 
-use super::history;
+use super::rule::Rest;
+use super::run::cancel_subject;
+use super::{history, releases, signal};
 use crate::base::{Body, Error, ErrorCode, Instant, Result};
 use crate::context::Context;
 use crate::model::lane::ROLE;
 use crate::model::{Conversation, FIRST_QUEUE, Lane, QueueOptions};
 use crate::rules::definitions::define::Defining;
 use crate::rules::{lane, resume};
-use crate::saga::rule::cancel_subject;
-use crate::saga::{Event, EventKind, Plan, RunState};
+use crate::saga::{Event, EventKind, Plan, RunHistory};
 use crate::store::StoreName;
 use crate::verbs::enqueue::check_key;
 use crate::work::{Needs, Purpose, ReadSet, ReserveShare, Stores, Then, Verb, VerbResult, Work};
@@ -20,7 +21,9 @@ use crate::work::{Needs, Purpose, ReadSet, ReserveShare, Stores, Then, Verb, Ver
 #[derive(Debug)]
 pub(crate) enum RunAction {
     /// With its input.
-    Start(Plan, Body),
+    Start(Body),
+    /// With the step and its value.
+    Signal(Rc<str>, Body),
     Cancel,
     Retry,
     Abandon,
@@ -37,6 +40,8 @@ pub(crate) struct ChangeRun {
     pub(crate) saga: Rc<str>,
     pub(crate) id: Rc<str>,
     pub(crate) action: RunAction,
+    /// The caller's release. For a start, it has the deadline too.
+    pub(crate) plan: Plan,
 }
 
 impl Verb for ChangeRun {
@@ -47,12 +52,12 @@ impl Verb for ChangeRun {
             return Err(Error::invalid_argument("id", "is empty"));
         }
         check_key("id", &self.id)?;
-        if let RunAction::Start(plan, _) = &self.action { plan.check(now) } else { Ok(()) }
+        if let RunAction::Start(_) = &self.action { self.plan.check(now) } else { Ok(()) }
     }
 
     fn needs(&self) -> Needs {
         let (bytes, reserve) = match &self.action {
-            RunAction::Start(_, input) => (input.size, ReserveShare::Nothing),
+            RunAction::Start(body) | RunAction::Signal(_, body) => (body.size, ReserveShare::Nothing),
             _ => (0.0, ReserveShare::Whole),
         };
         Needs { stores: Stores::Plain, bytes, reserve }
@@ -61,19 +66,20 @@ impl Verb for ChangeRun {
     fn run(&self, work: &mut Work<'_>) -> VerbResult<RunChange> {
         let name = Lane::of_run(history::service_of(work, &self.saga)?, &self.id);
         let found = lane::find(&name, work)?;
-        if let RunAction::Start(plan, input) = &self.action {
+        if let RunAction::Start(input) = &self.action {
             return match found {
                 Some(lane) => self.refuse_start(work, &lane),
-                None => self.start(work, &name, plan, input),
+                None => self.start(work, &name, input),
             };
         }
-        let Some(lane) = found.filter(|lane| lane.closes.is_none()) else { return Ok(RunChange::Made(false)) };
         // The history is read from the store.
         work.after_others()?;
-        let has_changed = match self.action {
-            RunAction::Cancel => cancel(work, lane, &self.id),
-            RunAction::Abandon => abandon(work, lane),
-            _ => end_wait(work, &lane),
+        let has_changed = match (&self.action, found) {
+            (RunAction::Signal(step, value), lane) => signal::store(work, self, lane, step, value),
+            (RunAction::Cancel, Some(lane)) if lane.closes.is_none() => cancel(work, lane, &self.id),
+            (RunAction::Abandon, Some(lane)) if lane.closes.is_none() => abandon(work, lane, &self.plan),
+            (RunAction::Retry, Some(lane)) => retry(work, lane),
+            _ => Ok(false),
         };
         has_changed.map(RunChange::Made)
     }
@@ -91,20 +97,39 @@ impl Verb for ChangeRun {
 }
 
 impl ChangeRun {
-    fn start(&self, work: &mut Work<'_>, name: &Lane, plan: &Plan, input: &Body) -> VerbResult<RunChange> {
-        if work.is_dry_run() {
-            // Of two transactions that start the same run, the second waits for the first, and then finds the run.
-            let claim = format!("run:{}:{}", name.service, self.id).into();
+    /// In a dry run: names a change of this run, which the transaction's later calls must see. Of two transactions with
+    /// the same name, the second waits for the first. Returns the body that an earlier call has given under it.
+    pub(super) fn claim(&self, work: &mut Work<'_>, step: &str, body: &Body) -> VerbResult<Option<Body>> {
+        let earlier = self.claimed(work, step);
+        if earlier.is_none() {
+            let claim = self.claim_name(step);
             work.lock(&claim)?;
-            if let Some((_, first)) = work.changes.started.iter().find(|(other, _)| *other == claim) {
-                return Ok(RunChange::Exists(first.clone()));
-            }
-            work.changes.started.push((claim, input.clone()));
-            return Ok(RunChange::Made(true));
+            work.changes.started.push((claim, body.clone()));
+        }
+        Ok(earlier)
+    }
+
+    /// `step` is empty for the start.
+    pub(super) fn claimed(&self, work: &Work<'_>, step: &str) -> Option<Body> {
+        let claim = self.claim_name(step);
+        work.changes.started.iter().find(|(other, _)| *other == claim).map(|(_, body)| body.clone())
+    }
+
+    fn claim_name(&self, step: &str) -> Rc<str> {
+        format!("run:{}\n{step}\n{}", self.saga, self.id).into()
+    }
+
+    fn start(&self, work: &mut Work<'_>, name: &Lane, input: &Body) -> VerbResult<RunChange> {
+        if work.is_dry_run() {
+            return Ok(self.claim(work, "", input)?.map_or(RunChange::Made(true), RunChange::Exists));
         }
         let lane = lane::open(name, work, &self.saga)?;
+        let number = lane.number;
         let started = Event { body: input.clone(), ..Event::new(EventKind::Started, None, None) };
-        history::append(work, lane, &[started], Some(plan)).map(|()| RunChange::Made(true))
+        let mut run = RunHistory { plan: self.plan.clone(), events: vec![started] };
+        let rest = run.advance(&self.plan, work.now);
+        history::append(work, lane, &run.events, Some(&self.plan))?;
+        history::settle(work, number, None, &rest).map(|()| RunChange::Made(true))
     }
 
     fn refuse_start(&self, work: &mut Work<'_>, lane: &Conversation) -> VerbResult<RunChange> {
@@ -120,29 +145,54 @@ impl ChangeRun {
 }
 
 fn cancel(work: &mut Work<'_>, lane: Box<Conversation>, id: &str) -> VerbResult<bool> {
-    if history::read(work, &lane)?.is_none_or(|run| run.state != RunState::Running) {
+    let Some(run) = history::read(work, &lane)?.filter(|run| !run.is_damaged && run.history.can_turn()) else {
         return Ok(false);
-    }
-    end_wait(work, &lane)?;
-    let lane = work.require_conversation(lane.number)?;
+    };
+    end_backoff(work, &lane)?;
+    let number = lane.number;
+    let lane = work.require_conversation(number)?;
     work.changes.notification.subjects.add(&cancel_subject(id));
     let cancelled = Event::new(EventKind::Cancelled, None, Some("The run was cancelled."));
-    history::append(work, lane, &[cancelled], None).map(|()| true)
+    history::append(work, lane, &[cancelled], None)?;
+    if let Some(step) = run.history.waiting_for() {
+        history::settle(work, number, Some(step), &Rest::Ready)?;
+    }
+    Ok(true)
 }
 
-fn abandon(work: &mut Work<'_>, lane: Box<Conversation>) -> VerbResult<bool> {
+fn abandon(work: &mut Work<'_>, lane: Box<Conversation>, release: &Plan) -> VerbResult<bool> {
     let run = history::read(work, &lane)?;
+    let mut rest = Rest::Closed { keep: run.as_ref().and_then(|run| run.history.plan.keep) };
+    if let Some(run) = run.as_ref().filter(|run| !run.is_damaged) {
+        // Only `onEnd` is left of a run that has its end. That is given up only if it fails.
+        if run.history.end().is_some() && (run.failure.is_none() || run.state().has_ended()) {
+            return Ok(false);
+        }
+        if run.history.end().is_none() && (run.history.plan.has_on_end || release.has_on_end) {
+            rest = Rest::Ready;
+        }
+    }
     let number = lane.number;
     let text = match run.as_ref().and_then(|run| run.last_error()) {
         Some(error) => format!("The run was abandoned. Its last error: {error}"),
         None => "The run was abandoned.".into(),
     };
     let abandoned = Event::new(EventKind::Abandoned, run.as_ref().and_then(|run| run.step()), Some(&text));
+    lane::announce_result(work, &lane)?;
     history::append(work, lane, &[abandoned], None)?;
-    history::end(work, number, run.and_then(|run| run.history.plan.keep)).map(|()| true)
+    history::settle(work, number, run.as_ref().and_then(|run| run.history.open_wait()), &rest).map(|()| true)
 }
 
-fn end_wait(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
+/// During an attempt there is no wait to end yet. Any event that comes meanwhile makes the attempt skip its wait.
+fn retry(work: &mut Work<'_>, lane: Box<Conversation>) -> VerbResult<bool> {
+    let side = lane.require_side(ROLE)?;
+    if !side.is_in_flight(side.first_message()) {
+        return end_backoff(work, &lane);
+    }
+    history::append(work, lane, &[Event::new(EventKind::Retried, None, None)], None).map(|()| true)
+}
+
+pub(super) fn end_backoff(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
     Ok(resume::retry_now(work, &[lane.id_of(ROLE)], &|_, _| true)? > 0)
 }
 
@@ -152,10 +202,11 @@ pub(crate) struct RecordStep {
     pub(crate) lane: u64,
     /// [`SagaRun::rows`](crate::saga::SagaRun::rows) when the attempt began.
     pub(crate) rows: u64,
+    /// The attempt's own come first, and then those that follow from them.
     pub(crate) events: Vec<Event>,
-    /// With these events, nothing is left to run or to undo.
-    pub(crate) is_last: bool,
-    pub(crate) keep: Option<f64>,
+    pub(crate) own: usize,
+    pub(crate) ended_wait: Option<Rc<str>>,
+    pub(crate) rest: Rest,
 }
 
 impl Verb for RecordStep {
@@ -168,18 +219,16 @@ impl Verb for RecordStep {
 
     fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let lane = work.require_conversation(self.lane)?;
-        // After a cancel during the attempt, the next reader decides.
-        let ends = self.is_last && lane.require_side(ROLE)?.next_expected == self.rows;
-        let mut events = self.events.clone();
-        if ends {
-            events.push(Event::new(EventKind::Ended, None, None));
-        }
-        history::append(work, lane, &events, None)?;
-        if ends { history::end(work, self.lane, self.keep) } else { history::retain(work, self.lane, 1) }
+        // After a cancel or a signal during the attempt, the next reader decides what follows. Nothing follows `onEnd`.
+        let is_final = self.events.is_empty() && matches!(self.rest, Rest::Closed { .. });
+        let is_outdated = lane.require_side(ROLE)?.next_expected != self.rows && !is_final;
+        let (count, rest) = if is_outdated { (self.own, &Rest::Ready) } else { (self.events.len(), &self.rest) };
+        history::append(work, lane, self.events.get(..count).unwrap_or_default(), None)?;
+        history::settle(work, self.lane, self.ended_wait.as_ref(), rest)
     }
 
     fn prefetch(&self, _: &Context, reads: &mut ReadSet) {
-        if self.is_last {
+        if self.rest != Rest::Ready {
             reads.want_numbers();
         }
     }
@@ -189,10 +238,9 @@ impl Verb for RecordStep {
     }
 }
 
-/// Creates the queue of a saga, unless it exists.
+/// Creates the queue of a saga, unless it exists, and takes up the runs that are stuck for lack of this release.
 pub(crate) struct DefineSaga {
     pub(crate) name: Rc<str>,
-    /// It is only checked.
     pub(crate) plan: Plan,
 }
 
@@ -210,6 +258,9 @@ impl Verb for DefineSaga {
     fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         work.after_others()?;
         work.queue(FIRST_QUEUE)?;
+        if work.catalog.queue_of_kind(&self.name, true).is_ok() {
+            releases::take_up(work, &self.name, &self.plan)?;
+        }
         let options =
             QueueOptions { retention: Some(true), poison_message_handling: Some(false), ..Default::default() };
         let mut defining = Defining::from(&work.catalog);

@@ -7,7 +7,7 @@
 ///
 /// Step 1 creates the object stores. The later steps change only records, and their numbers keep older builds out.
 /// `spec/storage-format.md` says what each adds, and `rules::upgrade` writes the lookups that an older format lacks.
-pub const VERSION: u32 = 8;
+pub const VERSION: u32 = 9;
 
 /// An object store of the broker's database. `spec/storage-format.md` lists the keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

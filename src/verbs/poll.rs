@@ -112,7 +112,7 @@ impl Poll {
             Which::All | Which::Delayed(_) => read_due(work, self.limit()).map(Some),
             Which::Due(_) => Ok(None),
         };
-        let was_set_back = if matches!(self.which, Which::All) { clock_skew::are_too_long(work) } else { Ok(false) };
+        let was_set_back = if matches!(self.which, Which::All) { clock_skew::needs_scan(work) } else { Ok(false) };
         Ok(Found { keys: keys?, delayed: delayed?, clock_was_set_back: was_set_back? })
     }
 

@@ -131,7 +131,7 @@ impl BeginTimer {
         }
         if let Some(timer) = &begun {
             side.has_bodies |= self.options.body.is_large();
-            work.put_timer(id, timer, &self.options.body, Countdown::new(timer.at - work.now));
+            work.put_timer(id, timer, &self.options.body, Some(Countdown::new(timer.at - work.now)));
         }
         work.save(conversation);
         Ok(())

@@ -50,8 +50,8 @@ impl RawBroker {
         let options = Value(options);
         let (recoverability, holds) =
             input::recoverability(&options.field("policy").0).map_err(|error| to_js(&error))?;
-        let settings = match read(&options.field("steps").0, "steps").map_err(|error| to_js(&error))? {
-            Some(steps) => saga::settings(queue.into(), steps, max_readers),
+        let settings = match read(&options.field("plan").0, "plan").map_err(|error| to_js(&error))? {
+            Some(plan) => saga::settings(queue.into(), plan, max_readers),
             None => Settings {
                 queue: queue.into(),
                 max_readers: max_readers.unwrap_or(1),

@@ -9,6 +9,7 @@ use wasm_bindgen::JsValue;
 
 use super::output;
 use crate::base::{Body, Part, Result, Value};
+use crate::model::series::Repeat;
 use crate::model::{Delay, Dependency, OutgoingMessage};
 use crate::runtime::core::Core;
 use crate::verbs::{Enqueue, EnqueueOptions, Send};
@@ -123,6 +124,7 @@ struct RawEnqueue {
     dedupe_window: Option<f64>,
     replace: Option<bool>,
     after: Option<Vec<Dependency>>,
+    repeat: Option<Repeat>,
 }
 
 fn enqueue_options(given: &JsValue) -> Result<EnqueueOptions> {
@@ -139,6 +141,7 @@ fn enqueue_options(given: &JsValue) -> Result<EnqueueOptions> {
         replace: raw.replace.unwrap_or_default(),
         time_to_live: when.time_to_live,
         after: raw.after.unwrap_or_default(),
+        repeat: raw.repeat,
     })
 }
 

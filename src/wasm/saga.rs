@@ -8,7 +8,7 @@ use super::error::checked;
 use super::{RawBroker, input, output};
 use crate::base::{Result, Value};
 use crate::saga::verbs::{ChangeRun, DefineSaga, RunAction, RunChange};
-use crate::saga::{Event, EventKind, RunState, SagaRun, Task};
+use crate::saga::{Event, EventKind, Function, Plan, RunState, SagaRun, Task};
 use crate::web::convert::{Opaque, read, write};
 
 #[wasm_bindgen]
@@ -20,15 +20,17 @@ impl RawBroker {
     }
 }
 
-/// `action` is a word, or for a start an object with the plan and the input.
-pub(super) fn change(saga: &str, id: &str, action: &JsValue) -> Result<ChangeRun> {
-    let action = match Value(action.clone()).text().as_deref() {
-        Some("cancel") => RunAction::Cancel,
-        Some("retry") => RunAction::Retry,
-        Some("abandon") => RunAction::Abandon,
-        _ => RunAction::Start(read(action, "options")?, input::body_of(action, "input")?),
+/// `given` has the caller's plan and the name of an `action`. A start and a signal also have a body, and a signal its `step`.
+pub(super) fn change(saga: &str, id: &str, given: &JsValue) -> Result<ChangeRun> {
+    let text = |name| Value(given.clone()).field(name).text().unwrap_or_default();
+    let action = match &*text("action") {
+        "cancel" => RunAction::Cancel,
+        "retry" => RunAction::Retry,
+        "abandon" => RunAction::Abandon,
+        "signal" => RunAction::Signal(text("step").into(), input::body_of(given, "value")?),
+        _ => RunAction::Start(input::body_of(given, "input")?),
     };
-    Ok(ChangeRun { saga: saga.into(), id: id.into(), action })
+    Ok(ChangeRun { saga: saga.into(), id: id.into(), action, plan: read(given, "options")? })
 }
 
 pub(super) fn changed(change: RunChange) -> Result<JsValue> {
@@ -46,9 +48,11 @@ pub(super) struct RawRun<'a> {
     state: RunState,
     steps: Vec<&'a str>,
     step: Option<&'a str>,
+    waiting_for: Option<&'a str>,
     last_error: Option<&'a str>,
     cause: Option<EventKind>,
     retry_at: Option<f64>,
+    ended_at: Option<f64>,
     deadline: Option<f64>,
     events: Vec<RawEvent<'a>>,
 }
@@ -76,12 +80,14 @@ impl<'a> From<&'a SagaRun> for RawRun<'a> {
         Self {
             id: &run.id,
             conversation_handle: &run.handle,
-            state: run.state,
+            state: run.state(),
             steps: run.history.plan.steps.iter().map(|step| &*step.name).collect(),
             step: run.step().map(|step| &**step),
+            waiting_for: run.history.waiting_for().map(|step| &**step),
             last_error: run.last_error().map(|error| &**error),
-            cause: run.history.cause().map(|event| event.kind),
+            cause: run.cause().map(|event| event.kind),
             retry_at: run.retry_at,
+            ended_at: run.ended_at(),
             deadline: run.history.plan.deadline,
             events: run.history.events.iter().map(event).collect(),
         }
@@ -93,15 +99,19 @@ impl<'a> From<&'a SagaRun> for RawRun<'a> {
 pub(super) struct RawTask<'a> {
     run: RawRun<'a>,
     step: &'a str,
-    is_undo: bool,
+    function: Function,
+    attempt: u64,
     is_last: bool,
+    /// It is the pivot or a later step.
+    is_final: bool,
     key: &'a str,
     run_key: &'a str,
 }
 
 impl<'a> From<&'a Task> for RawTask<'a> {
     fn from(task: &'a Task) -> Self {
-        let Task { run, step, is_undo, is_last, key, run_key } = task;
-        Self { run: (&**run).into(), step, is_undo: *is_undo, is_last: *is_last, key, run_key }
+        let Task { ref run, ref step, function, is_last, ref key, ref run_key } = *task;
+        let is_final = run.history.is_past_pivot() || run.history.is_pivot(&Plan::default(), step);
+        Self { run: run.into(), step, function, attempt: run.attempts + 1, is_last, is_final, key, run_key }
     }
 }

@@ -89,7 +89,7 @@ macro_rules! shared_verbs {
                 })
             }
 
-            /// Starts, cancels, retries or abandons the run of a saga. Resolves to whether that has changed anything.
+            /// Starts, signals, cancels, retries or abandons the run of a saga. Resolves to whether that has changed anything.
             #[wasm_bindgen(js_name = changeRun)]
             pub fn change_run(&self, saga: &str, id: &str, action: JsValue) -> Promise {
                 checked(|| Ok(self.scope().call(saga::change(saga, id, &action)?, None, saga::changed)))

@@ -30,4 +30,8 @@ impl Clock for WebClock {
     fn monotonic(&self) -> Option<f64> {
         performance_now().ok().filter(|now| self.now.is_none() && now.is_finite())
     }
+
+    fn utc_offset(&self, at: Instant) -> f64 {
+        (Date::new(&at.clamp(-LATEST, LATEST).into()).get_timezone_offset() * -60_000.0).round()
+    }
 }

@@ -84,7 +84,7 @@ pub(crate) struct ChangeSet {
     pub(crate) group_states: LoggedMap<Rc<str>, Option<Body>>,
     /// The conversation numbers of new lanes, by [`Lane::name`].
     pub(crate) lanes: LoggedMap<Key, u64>,
-    /// The runs of sagas that a transaction has started, by the names of their locks, and their inputs.
+    /// The starts and signals of sagas in a transaction, by the names of their locks, and their bodies.
     pub(crate) started: Vec<(Rc<str>, Body)>,
     /// Lanes that a flush keeps even if they are empty, because more verbs of the same transaction follow it.
     pub(crate) spared_lanes: Vec<u64>,

@@ -9,13 +9,13 @@ use crate::model::{Due, Read, Unreadable};
 use crate::store::{Change, StoreName};
 
 impl Work<'_> {
-    pub(crate) fn put_timer(&mut self, id: EndpointId, timer: &Timer, body: &Body, countdown: Countdown) {
+    pub(crate) fn put_timer(&mut self, id: EndpointId, timer: &Timer, body: &Body, countdown: Option<Countdown>) {
         let (due, mut body) = (Due::timer(id, timer), body.clone());
         if body.is_large() {
             self.put_body(due.body_key(), &body.value);
             body.value = Value::undefined().into();
         }
-        self.put_due(&due, timer_record(id, &timer.name, &body, Some(countdown)));
+        self.put_due(&due, timer_record(id, &timer.name, &body, countdown));
     }
 
     pub(crate) fn drop_timer(&mut self, due: &Due, may_be_large: bool) {

@@ -43,6 +43,7 @@ mod releases;
 mod remote;
 #[cfg(not(target_arch = "wasm32"))]
 mod sagas;
+mod series;
 mod slow_fakes;
 #[cfg(not(target_arch = "wasm32"))]
 mod tabs;

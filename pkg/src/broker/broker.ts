@@ -306,7 +306,7 @@ export class PocketBroker extends Target implements Broker {
 
   get [HOOKS](): Hooks {
     const addEventListener = super.addEventListener.bind(this) as Broker["addEventListener"];
-    return { broker: brokerHooks(this.#owner, this.#views, this.#reporter, { instanceId: this.instanceId, addEventListener }) };
+    return { broker: brokerHooks(this.#owner, this.#views, this.#reporter, { instanceId: this.instanceId, addEventListener, broker: this }) };
   }
 
   /** Makes a call after the sends before it, whose bodies may not be ready yet. */

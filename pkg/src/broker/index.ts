@@ -18,6 +18,7 @@ export { RetryLater, UnrecoverableError } from "./features/handlers.js";
 export { MessageStatus } from "./body/messages.js";
 export { SystemMessage } from "./types/messages.js";
 export { saga } from "./features/saga/saga.js";
+export { waitFor } from "./features/saga/steps.js";
 export { watch } from "./features/watch.js";
 
 export type { EncodedBody } from "./types/messages.js";
@@ -36,10 +37,10 @@ export type { Relay, RelaySource } from "./types/outbox.js";
 export type { Outcome, OutcomeFilter } from "./types/outcomes.js";
 export type { Dependency, Key, PendingFilter, PendingMessage, Progress, Reason } from "./types/pending.js";
 export type { Received, Retained, Selected, SystemMessages } from "./types/receiving.js";
-export type { Run, RunEvent, RunState, Saga, SagaOptions, SagaRuns, SagaStep, StepContext, UndoContext } from "./types/saga.js";
+export type { Run, RunEvent, RunState, Saga, SagaOptions, SagaRuns, SagaStep, StepContext, UndoContext, WaitOptions, WaitStep } from "./types/saga.js";
 export type { BodyOf, QueueBodyOf, Sends } from "./types/sending.js";
 export type { Acknowledgement, Delivery, Envelope, MessageEnvelope, Route, SendResult, Transport } from "./types/transmission.js";
 export type {
-  BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, Handle, Instant, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions,
+  BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, Handle, Instant, MessageId, OutgoingMessage, ReceiveOptions, Repeat, SendOptions, TimerOptions,
   Verbs,
 } from "./types/verbs.js";

@@ -96,6 +96,10 @@ impl Outbox {
         self.add(transaction, || {
             let (scope, id, enqueue) = message.finish()?;
             self.check_broker(&scope.connection)?;
+            if enqueue.options.repeat.is_some() {
+                let problem = "can't be staged. Enqueue the series itself, at every start of the app";
+                return Err(crate::base::Error::invalid_argument("repeat", problem).into());
+            }
             enqueue.check_options()?;
             Ok((id, record::of_enqueue(&enqueue)?))
         })

@@ -14,45 +14,58 @@ use crate::client::error::{ClientError, Result};
 use crate::client::handler::HandlerError;
 use crate::client::transaction::Transaction;
 use crate::client::worker::RowHandler;
-use crate::saga::{Task, limit_step};
+use crate::saga::{self, PlannedStep, Task, limit_step};
 
 /// A call that has its arguments, and has not begun. `Ok` holds its result, or why that can't be serialized.
 type Attempt = LocalBoxFuture<'static, Result<Result<Body>, HandlerError>>;
-/// A step or an undo without its types. It fails if the arguments can't be deserialized.
-pub(super) type Function = Box<dyn Fn(&Task, StepContext) -> Result<Attempt>>;
+/// A step, an undo or `on_end` without its types. It fails if the arguments can't be deserialized.
+pub(super) type Function<S> = Box<dyn Fn(&Task, StepContext<S>) -> Result<Attempt>>;
 
-pub(super) struct Step {
-    pub(super) name: &'static str,
-    pub(super) run: Function,
-    pub(super) undo: Option<Function>,
-    /// In milliseconds.
+pub(super) struct Step<S> {
+    pub(super) planned: PlannedStep,
+    /// That of a wait gives its `otherwise`.
+    pub(super) run: Option<Function<S>>,
+    pub(super) undo: Option<Function<S>>,
+    /// Of each attempt, in milliseconds.
     pub(super) timeout: Option<f64>,
     /// Fails if the result with this name does not have the step's type.
     pub(super) check_result: fn(&Results, &str) -> Result<()>,
 }
 
-struct Driver {
-    connection: Rc<Connection>,
-    steps: Vec<Step>,
+/// The functions of a saga, and the state that they share.
+pub(super) struct Driver<S> {
+    pub(super) connection: Rc<Connection>,
+    state: Rc<S>,
+    pub(super) steps: Vec<Step<S>>,
+    pub(super) on_end: Option<Function<S>>,
 }
 
-pub(super) fn handler(connection: &Rc<Connection>, steps: Vec<Step>) -> RowHandler {
-    let driver = Rc::new(Driver { connection: Rc::clone(connection), steps });
-    Box::new(move |_, task, tx| {
-        let driver = Rc::clone(&driver);
-        Box::pin(async move {
-            let task = task
-                .and_then(<dyn Any>::downcast_ref)
-                .ok_or_else(|| Error::internal("the handler of a saga gets a task"))?;
-            driver.call(task, tx).await.map(Ok)
+impl<S> Driver<S> {
+    pub(super) fn new(connection: Rc<Connection>, state: S) -> Self {
+        Self { connection, state: Rc::new(state), steps: Vec::new(), on_end: None }
+    }
+}
+
+impl<S: 'static> Driver<S> {
+    pub(super) fn into_handler(self) -> RowHandler {
+        let driver = Rc::new(self);
+        Box::new(move |_, task, tx| {
+            let driver = Rc::clone(&driver);
+            Box::pin(async move {
+                let task = task
+                    .and_then(<dyn Any>::downcast_ref)
+                    .ok_or_else(|| Error::internal("the handler of a saga gets a task"))?;
+                driver.call(task, tx).await.map(Ok)
+            })
         })
-    })
-}
+    }
 
-impl Driver {
     async fn call(&self, task: &Task, tx: &Transaction) -> Result<Body, HandlerError> {
-        let (attempt, timeout) = self.prepare(task, tx).map_err(HandlerError::uncalled)?;
+        let context = StepContext::new(task, tx, Rc::clone(&self.state));
+        let missed = Rc::clone(&context.missed);
+        let (attempt, timeout) = self.prepare(task, context).map_err(HandlerError::uncalled)?;
         match select(attempt, pin!(limit_step(&tx.engine, timeout))).await {
+            Either::Left((Err(_), _)) if let Some(error) = missed.get() => Err(HandlerError::missing_result(error)),
             Either::Left((result, _)) => result?.or_else(|error| self.without_result(task, error)),
             Either::Right((limit, _)) => Err(ClientError::from(limit.err().unwrap_or_else(Error::closed)).into()),
         }
@@ -66,20 +79,22 @@ impl Driver {
     }
 
     /// The attempt, and its timeout.
-    fn prepare(&self, task: &Task, tx: &Transaction) -> Result<(Attempt, Option<f64>)> {
-        let context = StepContext::new(task, tx);
+    fn prepare(&self, task: &Task, context: StepContext<S>) -> Result<(Attempt, Option<f64>)> {
+        let unknown = || Error::internal("the engine names only functions that this release has");
+        if task.function == saga::Function::OnEnd {
+            return Ok((self.on_end.as_ref().ok_or_else(unknown)?(task, context)?, None));
+        }
         for earlier in task.run.history.plan.steps.iter().take_while(|planned| planned.name != task.step) {
             if let Some(step) = self.step(&earlier.name) {
-                (step.check_result)(&context.results, step.name)?;
+                (step.check_result)(&context.results, &earlier.name)?;
             }
         }
-        let unknown = || Error::internal("the engine names only functions that this release has");
         let step = self.step(&task.step).ok_or_else(unknown)?;
-        let function = if task.is_undo { step.undo.as_ref().ok_or_else(unknown)? } else { &step.run };
-        Ok((function(task, context)?, step.timeout))
+        let function = if task.function == saga::Function::Undo { &step.undo } else { &step.run };
+        Ok((function.as_ref().ok_or_else(unknown)?(task, context)?, step.timeout))
     }
 
-    fn step(&self, name: &str) -> Option<&Step> {
-        self.steps.iter().find(|step| step.name == name)
+    fn step(&self, name: &str) -> Option<&Step<S>> {
+        self.steps.iter().find(|step| *step.planned.name == *name)
     }
 }

@@ -7,7 +7,7 @@ mod input;
 mod run;
 mod views;
 
-pub use self::builder::SagaBuilder;
+pub use self::builder::{SagaBuilder, Wait};
 pub use self::context::{StepContext, StepName, UndoContext};
 pub use self::run::{Run, RunEvent, RunOutcome};
 pub use self::views::RunFilter;
@@ -79,21 +79,33 @@ impl<I> Saga<I> {
         StartRun::new(Scope::new(&self.connection, None), self, id, input)
     }
 
-    /// Makes a running run compensate, after the attempt that is under way, which is dropped 30 seconds later.
-    /// Returns false for any other.
-    pub async fn cancel(&self, id: impl Display) -> Result<bool> {
-        self.change(id, RunAction::Cancel).await
+    /// Gives a step that [waits](SagaBuilder::wait_for) its result, in any tab and at any time. A signal that comes early is
+    /// kept. Returns false, and changes nothing, if the step has had a signal or its timeout, or if the run compensates or
+    /// has ended.
+    ///
+    /// # Errors
+    /// `ConversationNotFound` if the id has no run; `InvalidArgument` if the run has no such step that waits;
+    /// `QuotaExceeded`; `NotCloneable` if the value can't be serialized.
+    pub async fn signal<T: Serialize>(&self, id: impl Display, step: StepName<T>, value: &T) -> Result<bool> {
+        self.change(None, id, RunAction::Signal(step.as_str().into(), encode(value)?)).await
     }
 
-    /// Ends a run's wait for its next attempt, or tries a stuck undo again. Returns false if it neither waits nor is stuck.
+    /// Makes a run compensate, after the attempt that is under way, which is dropped 30 seconds later. Returns false if the
+    /// run compensates already, is past its pivot, has ended or is unknown.
+    pub async fn cancel(&self, id: impl Display) -> Result<bool> {
+        self.change(None, id, RunAction::Cancel).await
+    }
+
+    /// Ends a run's wait for its next attempt, or tries a stuck call again. During an attempt, it ends the wait that
+    /// follows that. Returns false if the run has no attempt to wait for.
     pub async fn retry(&self, id: impl Display) -> Result<bool> {
-        self.change(id, RunAction::Retry).await
+        self.change(None, id, RunAction::Retry).await
     }
 
     /// Ends a run where it stands, and undoes nothing more. The future of an attempt that is under way is dropped, in any
-    /// tab. Returns false if the run has ended or is unknown.
+    /// tab. It also gives up an `on_end` that keeps failing. Returns false if the run has ended or is unknown.
     pub async fn abandon(&self, id: impl Display) -> Result<bool> {
-        self.change(id, RunAction::Abandon).await
+        self.change(None, id, RunAction::Abandon).await
     }
 
     /// Takes no more steps in this tab, and waits for those that are under way. In one of its own steps it returns at once.
@@ -102,9 +114,11 @@ impl<I> Saga<I> {
         self.worker.clone().stop().await;
     }
 
-    async fn change(&self, id: impl Display, action: RunAction) -> Result<bool> {
-        let change = ChangeRun { saga: Rc::clone(&self.name), id: id.to_string().into(), action };
-        Ok(matches!(change_run(&Scope::new(&self.connection, None), change).await?, RunChange::Made(true)))
+    async fn change(&self, tx: Option<&Transaction>, id: impl Display, action: RunAction) -> Result<bool> {
+        let plan = Plan::clone(&self.plan);
+        let change = ChangeRun { saga: Rc::clone(&self.name), id: id.to_string().into(), action, plan };
+        let scope = Scope::new(&self.connection, tx.map(|tx| &tx.engine));
+        Ok(matches!(change_run(&scope, change).await?, RunChange::Made(true)))
     }
 }
 
@@ -142,7 +156,7 @@ impl StartRun {
         }
     }
 
-    /// If the run is not done by then, it compensates, as after [`Saga::cancel`]. Undos have no deadline.
+    /// If the run is not done by then, it compensates, as after [`Saga::cancel`]. Undos have no deadline, and nor has a run after its pivot.
     /// See [`Client::now`](super::Client::now).
     pub fn deadline(mut self, time: SystemTime) -> Self {
         self.plan.deadline = Some(instant(time));
@@ -152,8 +166,8 @@ impl StartRun {
     async fn run(self) -> Result<bool> {
         let Self { scope, saga, id, plan, input, is_same } = self;
         let input = input?;
-        let action = RunAction::Start(plan, input.clone());
-        match change_run(&scope, ChangeRun { saga, id: Rc::clone(&id), action }).await? {
+        let action = RunAction::Start(input.clone());
+        match change_run(&scope, ChangeRun { saga, id: Rc::clone(&id), action, plan }).await? {
             RunChange::Exists(stored) if !is_same(&input, &stored) => {
                 let problem = format!("differs from that of the existing run \"{id}\". Use a new id for other input");
                 Err(Error::invalid_argument("input", &problem).into())
@@ -168,6 +182,17 @@ impl Transaction {
     /// `Conflict`.
     pub fn start<I: Serialize + DeserializeOwned>(&self, saga: &Saga<I>, id: impl Display, input: &I) -> StartRun {
         StartRun::new(Scope::new(&saga.connection, Some(&self.engine)), saga, id, input)
+    }
+
+    /// [`Saga::signal`] in this transaction. If the step takes no signal any more at the commit, that fails with `Conflict`.
+    pub async fn signal<I, T: Serialize>(
+        &self,
+        saga: &Saga<I>,
+        id: impl Display,
+        step: StepName<T>,
+        value: &T,
+    ) -> Result<bool> {
+        saga.change(Some(self), id, RunAction::Signal(step.as_str().into(), encode(value)?)).await
     }
 }
 

@@ -27,6 +27,8 @@ pub struct Run<I> {
     pub steps: Vec<String>,
     /// The step that it runs or undoes, or at which it was abandoned. After a cancel, an attempt that is under way comes first.
     pub step: Option<String>,
+    /// The step whose [signal](super::Saga::signal) it waits for now. Its state is then `Running`.
+    pub waiting_for: Option<String>,
     /// For people: why the last attempt at `step` has failed, or else why the run compensates or was abandoned.
     pub last_error: Option<String>,
     /// For code: why it has begun to compensate. That is `Refused`, `Cancelled` or `Expired`.
@@ -56,7 +58,7 @@ pub struct RunEvent {
     pub step: Option<String>,
     /// When it was committed.
     pub at: SystemTime,
-    /// `None` for `Done` and `Undone`.
+    /// `None` for `Done`, `Undone`, `Signalled` and `TimedOut`.
     pub error: Option<String>,
 }
 
@@ -74,7 +76,11 @@ pub enum RunOutcome {
     Undone,
     /// [`cancel`](super::Saga::cancel) was called.
     Cancelled,
-    /// The deadline has passed.
+    /// The step has got its signal, which may be before the run has reached it.
+    Signalled,
+    /// The step has had no signal within its timeout.
+    TimedOut,
+    /// The deadline has passed, or the timeout of a wait without `otherwise`.
     Expired,
     /// [`abandon`](super::Saga::abandon) was called.
     Abandoned,
@@ -86,14 +92,15 @@ impl<I> Run<I> {
         Self {
             id: run.id.to_string(),
             input,
-            state: run.state,
+            state: run.state(),
             steps: history.plan.steps.iter().map(|step| step.name.to_string()).collect(),
             step: run.step().map(ToString::to_string),
+            waiting_for: history.waiting_for().map(ToString::to_string),
             last_error: run.last_error().map(ToString::to_string),
-            cause: history.cause().and_then(RunEvent::of).map(|event| event.outcome),
+            cause: run.cause().and_then(RunEvent::of).map(|event| event.outcome),
             retry_at: run.retry_at.map(system_time),
             started_at: system_time(history.events.first().map_or(0.0, |start| start.at)),
-            ended_at: if run.state.has_ended() { history.events.last().map(|end| system_time(end.at)) } else { None },
+            ended_at: run.ended_at().map(system_time),
             deadline: history.plan.deadline.map(system_time),
             history: history.events.iter().filter_map(RunEvent::of).collect(),
             conversation: ConversationHandle::of(&run.handle),
@@ -125,8 +132,11 @@ impl RunEvent {
     /// `None` for the start, the end and the engine's own notes.
     fn of(event: &Event) -> Option<Self> {
         let outcome = match event.kind {
-            EventKind::Started | EventKind::UndoAdded | EventKind::Ended => return None,
-            EventKind::Done => RunOutcome::Done,
+            EventKind::Started | EventKind::Ended => return None,
+            EventKind::UndoAdded | EventKind::Waiting | EventKind::Pivoted | EventKind::Retried => return None,
+            EventKind::Done | EventKind::Resumed => RunOutcome::Done,
+            EventKind::Signalled => RunOutcome::Signalled,
+            EventKind::TimedOut => RunOutcome::TimedOut,
             EventKind::Refused => RunOutcome::Refused,
             EventKind::Unanswered => RunOutcome::Unanswered,
             EventKind::Undone => RunOutcome::Undone,
@@ -164,7 +174,7 @@ impl Results {
         self.get(name).or_else(|error| if is_missing { Ok(None) } else { Err(error) })
     }
 
-    pub(super) fn require<R: DeserializeOwned>(&self, step: StepName<R>) -> Result<R> {
+    fn require<R: DeserializeOwned>(&self, step: StepName<R>) -> Result<R> {
         let name = step.as_str();
         self.get(name)?.ok_or_else(|| {
             let text = format!("This run has done no step \"{name}\". Check the name, and the order of the steps.");

@@ -66,6 +66,8 @@ struct Audit {
     members: BTreeSet<Key>,
     /// Conversation numbers by the keys of their reuse and lane records.
     named: BTreeMap<Key, u64>,
+    /// The lookups of the runs that wait for a signal, by their lanes.
+    waiting_runs: BTreeMap<u64, Key>,
     dedupe_keys: Vec<(Key, Value)>,
     due: BTreeSet<Key>,
     swept: BTreeSet<EndpointId>,
@@ -86,6 +88,7 @@ impl Audit {
             entries: keys(tx, StoreName::Turns).await?,
             members: keys(tx, StoreName::Members).await?,
             named: BTreeMap::new(),
+            waiting_runs: BTreeMap::new(),
             dedupe_keys: records(tx, StoreName::Seen).await?,
             due: keys(tx, StoreName::Due).await?,
             swept: BTreeSet::new(),
@@ -117,6 +120,8 @@ impl Audit {
             let is_name = matches!(&key, Key::List(parts) if matches!(parts.first(), Some(Key::Text(kind)) if matches!(&**kind, "r" | "l")));
             if is_name {
                 audit.named.insert(key, named(&record).unwrap_or(0));
+            } else if key.to_value().item(0).text().as_deref() == Some("p") {
+                audit.waiting_runs.insert(named(&record).unwrap_or(0), key);
             }
         }
         for key in keys(tx, StoreName::Meta).await? {
@@ -142,6 +147,7 @@ impl Audit {
         }
         let bounds = self.queues.values().filter_map(|queue| Some(Queue::due(queue.number, queue.oldest_due?).key()));
         expected.due.extend(bounds);
+        expected.members.extend(conversations.keys().filter_map(|number| self.waiting_runs.get(number)).cloned());
         let of_kind = |kind: DueKind| {
             let is_it = move |key: &&Key| Due::read(&key.to_value()).is_some_and(|due| due.kind == kind);
             self.due.iter().filter(is_it).cloned().collect::<Vec<Key>>()
@@ -261,10 +267,13 @@ impl Audit {
                 "only a target of another broker's is shown when it is finished"
             }
             State::StartedInbound => "this build never gets there",
-            State::Conversing
-                if self.catalog.is_saga(side.service) && conversation.closes.is_some() == (side.unread == 0) =>
-            {
-                return;
+            State::Conversing if self.catalog.is_saga(side.service) => {
+                match (conversation.closes.is_some(), self.waiting_runs.contains_key(&id.conversation), side.unread) {
+                    (_, false, _) if !side.timers.is_empty() => "a run has a timer, and does not wait",
+                    (false, false, 0) => "nothing leads to a run that has not ended",
+                    (true, false, 0) | (false, ..) => return,
+                    (true, ..) => "a run that has ended still waits, or has an unread event",
+                }
             }
             state if (state == State::Closed) != (conversation.closes.is_some() && id.role == Role::Target) => {
                 "when it goes is not known, or nobody waits for it"

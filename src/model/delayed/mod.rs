@@ -26,7 +26,7 @@ use crate::base::{Body, Decoded, EndpointId, Error, Instant, Part, Result, Role,
 use crate::model::countdown::Countdown;
 use crate::model::dependency::MessageRef;
 use crate::model::lane::LaneKey;
-use crate::model::message::{self, Class, Row};
+use crate::model::message::{self, Class, OutgoingMessage, Row};
 use crate::model::record::{Fields, Read, Unreadable, float};
 use crate::model::time_units::{check_duration, check_instant};
 use crate::store::{Bound, Key, Range, StoreName};
@@ -206,6 +206,26 @@ pub(crate) struct Delayed {
 }
 
 impl Delayed {
+    /// A message that has no time yet, for the built-in store.
+    pub(crate) fn new(to: To, message_type: Rc<str>, message: &OutgoingMessage, time_to_live: f64) -> Self {
+        Self {
+            place: Place { at: 0.0, stamp: 0 },
+            to,
+            id: message.id,
+            is_named: true,
+            message_type,
+            headers: message.headers.clone(),
+            body: message.body.clone(),
+            time: 0.0,
+            countdown: None,
+            waits: 0,
+            expires: time_to_live,
+            time_to_live,
+            seen: None,
+            handoff: None,
+        }
+    }
+
     /// The key of its large body.
     pub(crate) fn body_key(&self) -> Key {
         self.place.body()

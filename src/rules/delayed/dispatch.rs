@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use super::series;
 use crate::base::ids::text;
 use crate::base::{Body, EndpointId, Error, ErrorCode, Instant, doubled};
 use crate::model::countdown::Countdown;
@@ -114,6 +115,10 @@ fn on_conversation(work: &mut Work<'_>, handle: &Rc<str>, run: &[Delayed]) -> Ve
 
 fn into_lane(work: &mut Work<'_>, to: &To, run: &[Delayed]) -> VerbResult<u64> {
     let (lane, service) = lane_of(work, to).ok_or_else(|| Error::internal("a queue is looked up before its lane"))?;
+    let run = &*series::when_due(work, &lane, run)?;
+    if run.is_empty() {
+        return Ok(0);
+    }
     let rows = run.iter().map(|delayed| delayed.row(work.now)).collect();
     let nodes = nodes_of(work, run)?;
     arrival::arrive(work, (&lane, &service), rows, nodes)?;

@@ -4,7 +4,7 @@
 //! | record | object store | key | value |
 //! |---|---|---|---|
 //! | row | delayed | ["hop", stamp] | time, message, replace flag, retry time, failures, claim expiry |
-//! | name | members | ["h", message id] | time, stamp, sending endpoint, whether the custom store has it, dedupe key, queue, key |
+//! | name | members | ["h", message id] | time, stamp, sending endpoint, whether the custom store has it, dedupe key, queue, key, series |
 //! | mark | members | ["o", side, stamp] | message id; only for messages on a conversation |
 //!
 //! The forwarder's commit deletes the row. The name and mark stay until dispatch, so cancel and END need not ask the
@@ -22,6 +22,7 @@ use crate::model::archive::{DropCause, Origin};
 use crate::model::delayed::Place;
 use crate::model::message::count;
 use crate::model::record::{self, float};
+use crate::model::series::Series;
 use crate::model::{Delayed, Fields, Handoff, Read};
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{VerbResult, Work, for_all};
@@ -37,6 +38,7 @@ pub(crate) struct Location {
     pub(crate) seen: Option<(Rc<str>, Rc<str>)>,
     /// The queue and the key that `enqueue` was given. Format 1 did not store them.
     pub(crate) lane: Option<(Rc<str>, Option<Rc<str>>)>,
+    pub(crate) series: Option<Series>,
 }
 
 pub(crate) fn rows() -> Range {
@@ -70,7 +72,8 @@ pub(crate) fn read_name(record: &Value) -> Read<Location> {
     let is_in_store = fields.flag()?;
     let (queue, seen) = (fields.optional_text()?, fields.optional_text()?);
     let (own, key) = (fields.optional_text()?, fields.optional_text()?);
-    Ok(Location { place, side, is_in_store, seen: queue.zip(seen), lane: own.map(|queue| (queue, key)) })
+    let series = Series::read(&fields.any());
+    Ok(Location { place, side, is_in_store, seen: queue.zip(seen), lane: own.map(|queue| (queue, key)), series })
 }
 
 pub(crate) fn name_record(delayed: &Delayed, is_in_store: bool) -> Value {
@@ -81,7 +84,14 @@ impl Location {
     pub(crate) fn of(delayed: &Delayed, is_in_store: bool) -> Self {
         let lane = delayed.to.queue_and_key().map(|(queue, key)| (Rc::clone(queue), key.cloned()));
         let seen = lane.as_ref().map(|(queue, _)| Rc::clone(queue)).zip(delayed.seen.clone());
-        Self { place: delayed.place, side: delayed.side(), is_in_store, seen, lane }
+        Self {
+            place: delayed.place,
+            side: delayed.side(),
+            is_in_store,
+            seen,
+            lane,
+            series: Series::of(delayed.headers.as_ref()),
+        }
     }
 
     /// Whether the message was enqueued for this queue, or for one that the record does not name.
@@ -100,6 +110,7 @@ impl Location {
             record::optional(self.seen.as_ref().map(|(_, id)| &**id)),
             record::optional(self.lane.as_ref().map(|(queue, _)| &**queue)),
             record::optional(self.lane.as_ref().and_then(|(_, key)| key.as_deref())),
+            record::optional(self.series.map(Series::text).as_deref()),
         ])
     }
 }

@@ -12,4 +12,5 @@ pub(crate) mod handoff;
 pub(crate) mod pending;
 pub(crate) mod runs;
 pub(crate) mod schedule;
+pub(crate) mod series;
 pub(crate) mod tombstones;

@@ -9,7 +9,7 @@ use super::runs::delete_marked;
 use crate::base::{EndpointId, Error, ErrorCode, Role, Value};
 use crate::model::countdown::Countdown;
 use crate::model::delayed::run::{Mark, Run};
-use crate::model::delayed::{Place, expires, marks_of};
+use crate::model::delayed::{Place, marks_of};
 use crate::model::message::count;
 use crate::model::{Conversation, Delay, Delayed, Handoff, Number, OutgoingMessage, RunKey, Status, To};
 use crate::rules::archive;
@@ -44,19 +44,12 @@ pub(crate) fn schedule(
         let chosen = if may_choose { place.id(message.id) } else { None };
         let delayed = Delayed {
             place,
-            to,
             id: chosen.unwrap_or(message.id),
             is_named: chosen.is_none(),
-            message_type,
-            headers: message.headers.clone(),
-            body: message.body.clone(),
-            time: at,
             countdown,
-            waits: 0,
-            expires: expires(at, work.now, time_to_live),
-            time_to_live,
             seen: seen.cloned(),
             handoff: (!is_built_in).then(Handoff::default),
+            ..Delayed::new(to, message_type, message, time_to_live).rescheduled(at, now)
         };
         ids.push(delayed.id);
         work.shift(delayed.id, None, Some(delayed));

@@ -116,8 +116,8 @@ fn expunge(work: &mut Work<'_>, number: u64) -> VerbResult<Vec<Value>> {
     };
     let mut gone = Vec::new();
     // Records of delayed messages stay: those messages are sent or dead-lettered when they are due.
-    let names =
-        ["g", "l", "r", "s", "c", "f", "e", "m"].map(|kind| (StoreName::Members, Range::prefix(vec![kind.into()])));
+    let names = ["g", "l", "r", "s", "c", "f", "e", "m", "p"]
+        .map(|kind| (StoreName::Members, Range::prefix(vec![kind.into()])));
     let others = [StoreName::Turns, StoreName::Due].map(|store| (store, Range::all()));
     for (store, range) in names.into_iter().chain(others) {
         let records = work.get_range(store, range.clone(), None)?.to_vec();

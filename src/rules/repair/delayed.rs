@@ -70,6 +70,7 @@ pub(crate) fn repair_name(work: &mut Work<'_>, key: &Key, id: &str) -> VerbResul
     let found = match row {
         Some(delayed) => Some(Location::of(&delayed, false)),
         None => marked().map(|(side, stamp, _)| Location {
+            series: None,
             place: Place { at: work.now, stamp },
             side: Some(side),
             is_in_store: true,

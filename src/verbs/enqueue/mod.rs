@@ -1,6 +1,7 @@
 //! `enqueue`: puts messages into a queue's lanes (its partitions by key), with no service, contract or dialog to set up.
-//! This file has the options, the checks and the choice of lanes. `store.rs` has the effects.
+//! This file has the options, the checks and the choice of lanes. `store.rs` has the effects, and `series.rs` those of `repeat`.
 
+mod series;
 mod store;
 
 use std::rc::Rc;
@@ -13,6 +14,7 @@ use crate::context::Context;
 use crate::model::dependency::MAX_DEPENDENCIES;
 use crate::model::expiry::check_time_to_live;
 use crate::model::lane::UNORDERED_LANES;
+use crate::model::series::Repeat;
 use crate::model::time_units::check_duration;
 use crate::model::{Catalog, Delay, Dependency, Lane, LaneKey, MessageRef, OutgoingMessage, QueueDefinition};
 use crate::rules::by_key;
@@ -58,6 +60,9 @@ pub struct EnqueueOptions {
     /// Up to 64 keys. The messages reach no reader until all messages are done that these keys have pending at the commit.
     /// If one of those is cancelled, they are put on hold.
     pub after: Vec<Dependency>,
+    /// Makes a single message the series of its key, which it needs. `delay` then names the first occurrence. A series that
+    /// the key has with the same rule keeps its next time.
+    pub repeat: Option<Repeat>,
 }
 
 impl Default for EnqueueOptions {
@@ -72,6 +77,7 @@ impl Default for EnqueueOptions {
             replace: false,
             time_to_live: None,
             after: Vec::new(),
+            repeat: None,
         }
     }
 }
@@ -111,13 +117,18 @@ impl Verb for Enqueue {
         if let Some(delay) = self.options.delay {
             delay.check_units(now)?;
         }
+        check_duration("repeat.every", self.options.repeat.as_ref().and_then(|repeat| repeat.every), now)?;
         check_duration("timeToLive", self.options.time_to_live, now)?;
         check_duration("dedupeWindow", self.options.dedupe_window, now)
     }
 
     fn needs(&self) -> Needs {
-        let EnqueueOptions { delay, after, replace, .. } = &self.options;
-        let stores = if *replace { Stores::Lookups } else { Stores::plain_if(delay.is_none() && after.is_empty()) };
+        let EnqueueOptions { delay, after, replace, repeat, .. } = &self.options;
+        let stores = if *replace || repeat.is_some() {
+            Stores::Lookups
+        } else {
+            Stores::plain_if(delay.is_none() && after.is_empty())
+        };
         Needs {
             stores,
             bytes: self.messages.iter().map(|message| message.body.size).sum(),
@@ -132,7 +143,12 @@ impl Verb for Enqueue {
             delay.check(work.now)?;
         }
         self.check_dependencies(work)?;
-        Ok(match self.store(work, &queue, if self.options.replace { Mode::Replace } else { Mode::Append })? {
+        let mode = if self.options.replace { Mode::Replace } else { Mode::Append };
+        let enqueued = match &self.options.repeat {
+            Some(repeat) => self.store_series(work, &queue, repeat.rule()?, mode)?,
+            None => self.store(work, &queue, mode)?,
+        };
+        Ok(match enqueued {
             Enqueued::Now => None,
             Enqueued::Later(ids) => Some(ids),
             Enqueued::Before(original) => Some(vec![original]),
@@ -151,7 +167,7 @@ impl Verb for Enqueue {
         if let Some(id) = self.dedupe_key(queue.number) {
             reads.want(StoreName::Seen, id.key());
         }
-        if self.options.delay.is_some() {
+        if self.options.delay.is_some() || self.options.repeat.is_some() {
             return reads.want_numbers();
         }
         for (lane, _) in self.shares(service.number) {
@@ -203,7 +219,7 @@ impl Enqueue {
         if let Some(delay) = options.delay {
             delay.check(0.0)?;
         }
-        Ok(())
+        self.check_repeat()
     }
 
     /// Refuses a queue that was altered after the bodies were validated.
@@ -238,9 +254,11 @@ impl Enqueue {
         self.delay(work).is_some() && work.context.host.delayed_store.is_some()
     }
 
-    /// `None` also for a delay that is over, so that the next message can't overtake these. A relay has decided that itself.
+    /// `None` also for a delay that is over, so that the next message can't overtake these. A relay has decided that itself,
+    /// and a series goes on only from a delayed message.
     fn delay(&self, work: &Work<'_>) -> Option<Delay> {
-        self.options.delay.filter(|delay| self.from_relay.staged_at.is_some() || !delay.is_over(work.now))
+        let is_kept = self.from_relay.staged_at.is_some() || self.options.repeat.is_some();
+        self.options.delay.filter(|delay| is_kept || !delay.is_over(work.now))
     }
 
     pub(crate) fn message(&self, id: Uuid) -> MessageRef {

@@ -254,7 +254,7 @@ impl Enqueue {
         Some(Node { message: self.message(id), time_to_live: self.time_to_live(queue), ..template })
     }
 
-    fn time_to_live(&self, queue: &QueueDefinition) -> f64 {
+    pub(super) fn time_to_live(&self, queue: &QueueDefinition) -> f64 {
         self.options.time_to_live.unwrap_or(queue.time_to_live).ceil()
     }
 
@@ -283,7 +283,7 @@ impl Links {
 }
 
 /// A transaction or `stage` may have returned the duplicate's id already, so its outcome leads to the original.
-fn note_duplicate(work: &mut Work<'_>, duplicate: &MessageRef, original: Uuid) {
+pub(super) fn note_duplicate(work: &mut Work<'_>, duplicate: &MessageRef, original: Uuid) {
     if work.purpose != Purpose::Commit && original != duplicate.id {
         outcomes::set(work, duplicate, Some(OutcomeState::Replaced { by: text(original) }));
     }

@@ -181,3 +181,47 @@ async fn result_and_the_live_views_follow_the_work_of_another_tab(world: &World)
     assert!(one.next().await.is_none());
     Ok(())
 }
+
+#[apply(scenario)]
+async fn every_function_gets_the_state_and_the_number_of_its_attempt(world: &World) -> Result<()> {
+    let calls = Log::default();
+    let log = calls.writer();
+    let call = move |name, attempt| {
+        log((name, attempt));
+        if attempt < 2 { Err(HandlerError::from("offline")) } else { Ok(()) }
+    };
+    let saga = world.tab().await?.saga::<()>("trip").state(call);
+    let saga = saga.step("a", async |(), step| (step.state)("a", step.attempt));
+    let saga = saga.undo(async |(), step| (step.state)("undo a", step.attempt));
+    let saga = saga.step("b", async |(), _| Err::<(), _>(HandlerError::give_up("no")));
+    saga.on_end(async |_, step| (step.state)("end", step.attempt)).await?.start(1, &()).await?;
+    world.clock.advance(HOUR).await;
+    assert_eq!(calls.take(), [("a", 1), ("a", 2), ("undo a", 1), ("undo a", 2), ("end", 1), ("end", 2)]);
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn an_attempt_that_its_tab_has_cut_off_counts(world: &World) -> Result<()> {
+    let attempts = Log::default();
+    for _ in 0..3 {
+        let tab = world.tab().await?;
+        let saga = tab.saga::<()>("trip").state(attempts.writer()).step("a", async |(), step| {
+            (step.state)(step.attempt);
+            std::future::pending::<Result<(), HandlerError>>().await
+        });
+        saga.await?.start(1, &()).await?;
+        tab.close().await;
+    }
+    assert_eq!(attempts.take(), [1, 2, 3]);
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn a_retry_during_an_attempt_ends_the_wait_that_follows_and_no_other(world: &World) -> Result<()> {
+    world.server.answer_after("a", secs(10), Answer::Postpone);
+    let saga = world.saga().await?;
+    saga.start(1, &()).await?;
+    assert!(saga.retry(1).await?);
+    assert_eq!(world.calls_after(600).await, ["a", "a"]);
+    Ok(())
+}

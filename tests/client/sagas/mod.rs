@@ -24,6 +24,9 @@ mod costs;
 #[rustfmt::skip]
 mod example;
 mod guards;
+mod on_end;
 mod outcomes;
+mod pivots;
 mod releases;
 mod support;
+mod waits;

@@ -42,7 +42,7 @@ impl Server {
         self.answers.borrow_mut().insert(call, (time, answer));
     }
 
-    async fn call(&self, clock: &TestClock, call: &str, step: &StepContext) -> Result<(), HandlerError> {
+    pub(super) async fn call(&self, clock: &TestClock, call: &str, step: &StepContext) -> Result<(), HandlerError> {
         if step.id == LUCKY {
             return Ok(());
         }
@@ -91,13 +91,18 @@ impl World {
         saga
     }
 
-    fn add<Last>(&self, saga: SagaBuilder<(), Last>, name: &'static str) -> Builder {
-        let server = Rc::clone(&self.server);
-        let clock = self.clock.clone();
-        let saga = saga.step(name, async move |(), step| server.call(&clock, name, step).await);
+    pub(super) fn add<Last>(&self, saga: SagaBuilder<(), Last>, name: &'static str) -> Builder {
+        let saga = self.add_final(saga, name);
         let server = Rc::clone(&self.server);
         let clock = self.clock.clone();
         saga.undo(async move |(), step| server.call(&clock, &format!("undo {name}"), step).await)
+    }
+
+    /// A step without an undo.
+    pub(super) fn add_final<Last>(&self, saga: SagaBuilder<(), Last>, name: &'static str) -> Builder {
+        let server = Rc::clone(&self.server);
+        let clock = self.clock.clone();
+        saga.step(name, async move |(), step| server.call(&clock, name, step).await)
     }
 
     /// The steps a, b and c, in a new tab.

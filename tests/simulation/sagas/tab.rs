@@ -8,7 +8,7 @@ use pocket_broker::engine::body::Body;
 use pocket_broker::engine::definitions::{Definitions, QueueOptions};
 use pocket_broker::engine::error::Result;
 use pocket_broker::engine::store::Faults;
-use pocket_broker::engine::{Broker, Host, OutgoingMessage, TestSaga};
+use pocket_broker::engine::{Broker, Host, OutgoingMessage, PlannedStep, TestSaga};
 use uuid::Uuid;
 
 use super::operator::operate;
@@ -97,7 +97,9 @@ impl Tab {
         let tab = Rc::downgrade(self);
         let function = Box::new(move |call| take_step(tab.upgrade().expect("it runs"), call).boxed_local());
         let max_readers = [1, 2, 16][self.world.below(3)];
-        let saga = TestSaga::define(Rc::clone(self.broker()), "closing", self.release, max_readers, function).await?;
+        let step = |&(name, has_undo): &(&str, bool)| PlannedStep { name: name.into(), has_undo, ..Default::default() };
+        let release = (self.release.iter().map(step).collect(), false);
+        let saga = TestSaga::define(Rc::clone(self.broker()), "closing", release, max_readers, function).await?;
         _ = self.saga.set(saga);
         Ok(())
     }

@@ -1,6 +1,7 @@
 // Rows on their way out: what the wasm side gives in columns, as the objects that the application sees.
 import { reasonField } from "../util/reasons.js";
 import { unpack } from "./blobs.js";
+import { repeatOf, takeSeries } from "./series.js";
 import type { DropCause } from "../types/archive.js";
 import type { Batch, RawDelayed, RawEndpoint, RawOutcome, RawPending, RawStats, RawTransmissionRow } from "../wasm/raw.js";
 import { inTurns } from "../util/turns.js";
@@ -86,6 +87,7 @@ export function expandInto(rows: Message[], batch: Batch): void {
       validation: typeof validations === "string" ? validations : validations[row] as Message["validation"],
       messageId: idText(batch.ids, row),
       messageEnqueueTime: new Date(typeof times === "number" ? times : times[row] as number),
+      scheduledFor: headers == null ? null : takeSeries(own),
       headers: own,
       key: batch.key,
       body: packings === null ? bodies[row] : unpack(bodies[row], packings[row]),
@@ -124,8 +126,11 @@ export function pendingMessage(raw: RawPending): PendingMessage {
   const { mayBeApplied = false, priority = 5, unordered, onHold = false, returned = false } = raw;
   // A live list keeps `raw`, and the application may change its row.
   const after = raw.after?.map((awaited) => ({ ...awaited, messageIds: [...awaited.messageIds] })) ?? [];
+  const own = { ...headers };
+  const repeat = repeatOf(own);
+  takeSeries(own);
   return {
-    messageId, key, body: unpack(body, packing), headers: { ...headers }, state, attempts, lastError, dueAt: dateOrNull(dueAt), running, blockedBy, mayBeApplied, progress: null,
+    messageId, key, body: unpack(body, packing), headers: own, repeat, state, attempts, lastError, dueAt: dateOrNull(dueAt), running, blockedBy, mayBeApplied, progress: null,
     conversationHandle: raw.conversationHandle ?? null, messageTypeName: raw.messageTypeName ?? "DEFAULT",
     after, priority, ordered: !unordered, onHold, returned, expiresAt: dateOrNull(raw.expiresAt), timeToLive: raw.timeToLive ?? null,
     ...reasonField({ lastError, reason }, state === "failed" ? { ...headers } : undefined),

@@ -7,7 +7,7 @@ import type { Message } from "../types/messages.js";
 
 const ON_HOLD = "It is on hold, and the later messages of its key or conversation wait until you call `returnToSource` or `discardFailed`. ";
 
-const STUCK = "was refused, so the run is stuck until you call `retry` or `abandon`";
+const STUCK = "can't be done, so the run is stuck until you call `retry` or `abandon`";
 
 /** By the detail of a `changed` event. */
 export const particulars: WeakMap<object, Particulars> = /* @__PURE__ */ new WeakMap();
@@ -33,7 +33,7 @@ export function announce(target: Source, notice: Notice): void {
       const original = originals.get(rest.messageId) ?? line(error);
       // A message that never arrived has no handle, or has it for a queue, where each would count as another cause.
       const hasNoQueue = rest.queue === rest.conversationHandle;
-      const isHandlerless = hasNoQueue || rest.conversationHandle === "" || error.name === "Expired";
+      const isHandlerless = hasNoQueue || rest.conversationHandle === "" || error.name === "Expired" || (call !== undefined && error.code === "InvalidState" && rest.next === "hold");
       // A handler's failure is reported only where it ran. The others belong to no context, and are reported in each.
       if (isOwn ? errorKind(original) === "later" : !isHandlerless) continue;
       const isHeld = rest.next === "hold";

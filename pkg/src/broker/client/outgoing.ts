@@ -8,7 +8,7 @@ import { RESERVED_HEADER_PREFIX, RESERVED_HEADERS } from "../wasm/generated.js";
 import type { Headers, RawBeginDialog, RawDependency, RawEnd, RawEnqueue, RawReceive, RawWhen } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 
-/** What the error queue writes into headers itself. */
+/** What the error queue and a series write into headers themselves. */
 const isReserved = (name: string): boolean => RESERVED_HEADERS.includes(name) || name.startsWith(RESERVED_HEADER_PREFIX);
 
 function headers(value: unknown, argument: string): Headers {
@@ -16,7 +16,7 @@ function headers(value: unknown, argument: string): Headers {
   const entries = Object.keys(given).map((name): [string, string] => {
     const at = `${argument}[${quoted(name)}]`;
     longText(name, at);
-    if (isReserved(name)) throw invalid(at, "is a header that the error queue writes itself: choose another name");
+    if (isReserved(name)) throw invalid(at, "is a header that the broker writes itself: choose another name");
     return [name, keyText(given[name], at, longText)];
   });
   return Object.fromEntries(entries);
@@ -60,6 +60,18 @@ export function dependencies(value: unknown, own: string): RawDependency[] {
   return items(value, "after", MOST_DEPENDENCIES).map((given, index) => read(given, `after[${index}]`));
 }
 
+/** Only the types. The engine checks the values. */
+function repeat(value: unknown, argument: string): RawEnqueue["repeat"] {
+  const weekdays = (days: unknown, name: string): number[] => {
+    if (!Array.isArray(days)) throw invalid(name, `must be an array of numbers from 1 for Monday to 7 for Sunday, not ${describe(days)}`);
+    return items(days, name).map((day, index) => {
+      if (typeof day !== "number") throw invalid(`${name}[${index}]`, `must be a number from 1 for Monday to 7 for Sunday, not ${describe(day)}`);
+      return day;
+    });
+  };
+  return options(value, argument, { at: text, weekdays, every: finiteMilliseconds });
+}
+
 export interface Enqueuing { raw: RawEnqueue; headers: Headers | undefined; signal: AbortSignal | undefined }
 
 /** `many`: one id can't be for several messages. */
@@ -72,6 +84,10 @@ export function enqueueOptions(queue: string, value: unknown, many: boolean): En
       return keyText(id, argument);
     },
     dedupeWindow: milliseconds, after: (after: unknown) => dependencies(after, queue),
+    repeat: (rule: unknown, argument: string) => {
+      if (many) throw invalid(argument, "is for one message: give each series its own key with enqueue");
+      return repeat(rule, argument);
+    },
   });
   when(raw);
   if (raw.replace && raw.key === undefined) throw invalid("replace", "needs `key`, which says what to replace");

@@ -16,6 +16,7 @@ import { dialogOptions, endOptions, enqueueOptions, groupOptions, outgoing, rece
 import type { None, Options, Passed } from "../wasm/checks.js";
 import type * as Rust from "../wasm/generated.js";
 import type { Batch, Page, RawBroker, RawEnqueue, RawFilter, RawTransaction, RawVerbs } from "../wasm/raw.js";
+import type { RawRunAction } from "../wasm/raw-saga.js";
 import { conversationHandle, groupOrHandle } from "./refs.js";
 import type { Message, Rows } from "../types/messages.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions, Verbs } from "../types/verbs.js";
@@ -164,7 +165,7 @@ export class VerbCalls implements Verbs {
     };
     // The messages of one call do not replace each other.
     const record = (value: unknown, index: number): StagedValue => stagedValue(queue, value, { ...options, headers, ...(index > 0 && { replace: false }) });
-    const issued = this.#store(target, task, late === undefined, { bodies, record, signal, ready: together([late?.ready, ...bodies.map(({ ready }) => ready)]) });
+    const issued = this.#store(target, task, late === undefined && options.repeat === undefined, { bodies, record, signal, ready: together([late?.ready, ...bodies.map(({ ready }) => ready)]) });
     this.#route.core.users.enqueuing(queue, given, () => issued.then(idTexts));
     return issued.then((ids) => ids, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
   }
@@ -267,14 +268,16 @@ export class VerbCalls implements Verbs {
     });
   }
 
-  startRun(saga: string, id: string, input: unknown, plan: Rust.Plan): Promise<boolean> {
+  /** A start with its input, or a signal with its value. */
+  changeRun(saga: string, id: string, body: unknown, action: RawRunAction): Promise<boolean> {
     return this.#call(() => {
+      const name = action.action === "start" ? "input" : "value";
       const target = this.#route.target();
-      const taken: Body = takeBody(this.#route.core, input, "input");
-      const task = (raw: RawVerbs): Promise<boolean | StoredInput> => raw.changeRun(saga, id, { ...plan, body: taken.value, packing: taken.packing, size: taken.size });
+      const taken: Body = takeBody(this.#route.core, body, name);
+      const task = (raw: RawVerbs): Promise<boolean | StoredInput> => raw.changeRun(saga, id, { ...action, body: taken.value, packing: taken.packing, size: taken.size });
       return this.#route.line().run(target, task, taken.ready).then(
         (answer) => (typeof answer === "boolean" ? answer : checkSameInput(this.#route.core, id, taken, answer).then(() => false)),
-        (error) => rejectBodies(reasonOf(this.#route.core, error), [taken], () => "input"));
+        (error) => rejectBodies(reasonOf(this.#route.core, error), [taken], () => name));
     });
   }
 

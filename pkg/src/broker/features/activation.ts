@@ -57,11 +57,11 @@ export class ReaderPool implements Activation {
   constructor({ core, open, activations }: Owner, queue: string, work: Work, settings: PoolSettings, isDrain: boolean) {
     const { maxReaders, top = 1, acrossKeys, policy, handlerTimeout, signal } = settings;
     this.queue = queue;
-    this.isSaga = work.steps !== undefined;
+    this.isSaga = work.plan !== undefined;
     this.#core = core;
     this.#waits = new HandlerWaits(core, queue);
     this.#handling = new Handling(core, open, queue, this.#waits.watching(work), handlerTimeout);
-    const options = { acrossKeys, policy, steps: work.steps, isReplay: work.isReplay, isDrain };
+    const options = { acrossKeys, policy, plan: work.plan, isReplay: work.isReplay, isDrain };
     // The engine takes 32 bits, and no batch comes near that.
     const raw = core.raw.activate(queue, maxReaders, Math.min(top, 2 ** 32 - 1), options, this.#handling);
     this.#raw = raw;

@@ -9,7 +9,7 @@ import { causesOf, textOfValue } from "../../shared/causes.js";
 import { describe, isPlain } from "../../shared/check.js";
 import { awaited, resultOf } from "../../shared/failed-response.js";
 import { invalid, isBrokerError, safely } from "../../shared/errors.js";
-import type { PlannedStep, RawTask } from "../wasm/generated.js";
+import type { Plan, RawTask } from "../wasm/generated.js";
 import type { RawFailure } from "../wasm/raw.js";
 import { epochOf } from "../../shared/instant.js";
 import { errorKind, waitOf } from "../../shared/retry-later.js";
@@ -79,10 +79,10 @@ export interface Work {
   readonly isReplay: boolean;
   /** Only `replay` has it. */
   readonly askUser?: AskUser | undefined;
-  /** Those of a saga, whose `run` gets a `task`. */
-  readonly steps?: PlannedStep[];
+  /** That of a saga, whose `run` gets a `task`. */
+  readonly plan?: Plan;
   /** The `timeout` that a saga's step was given. */
-  readonly timeoutOf?: (step: string) => number | undefined;
+  readonly timeoutOf?: (task: RawTask) => number | undefined;
   run(messages: Message[], tx: Transaction, context: Attempt, results: Results | undefined, task: RawTask | null): Promise<HandlerResult>;
 }
 

@@ -143,7 +143,7 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
     const timers = isAnnounced ? [] : [setTimeout(() => this.core.hints.running(this.queue, rows), NOTICEABLE)];
     const contenders = [unit.stopped, this.#work.run([...rows], unit.facade, attempt, results, task)];
     if (task) {
-      const limit = unit.raw.limitStep(this.#work.timeoutOf?.(task.step));
+      const limit = unit.raw.limitStep(this.#work.timeoutOf?.(task));
       contenders.push(limit.then(() => unit.stopped, rethrow));
     }
     if (timeout !== undefined) {
@@ -175,7 +175,12 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
   ): NonNullable<Call["failures"]>[number] {
     counting.set(messageId, result.error);
     const failure = failureOf(result, { messageId }, this.queue, this.core.name);
-    return { ...failure, applied: result.applied, ...unit.attempt?.report(sent) };
+    return {
+      ...failure,
+      applied: result.applied,
+      ...unit.attempt?.report(sent),
+      ...(result.reason && { reason: result.reason }),
+    };
   }
 
   #conclude(call: Call, kind: Call["kind"], failures: NonNullable<Call["failures"]>): Call {

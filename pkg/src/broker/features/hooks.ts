@@ -24,7 +24,7 @@ export function brokerHooks(
   { core, activations }: Owner,
   views: ViewCalls,
   reporter: Reporter,
-  { instanceId, addEventListener }: Pick<Broker, "instanceId" | "addEventListener">,
+  { instanceId, addEventListener, broker }: Pick<Broker, "instanceId" | "addEventListener"> & { broker: EventTarget },
 ): BrokerHooks {
   const call = <T>(task: (raw: RawBroker) => Promise<T>): Promise<T> => task(openRaw(core)).catch(rethrowOf(core));
   const relayRequests = (revision: number, entries: Offer[]): Promise<LastBatch> => {
@@ -81,7 +81,7 @@ export function brokerHooks(
       const states = await call((raw) => raw.groupStates(groups));
       return Promise.allSettled(states.map((state, index) => decodedState(core, state, groups[index] ?? "")));
     },
-    runs: (saga) => new Runs(core, saga, true),
+    runs: (saga) => new Runs(core, broker, saga),
     async changePending(queue, filter, ids, action): Promise<number> {
       const listed = { ...(filter as RawPendingFilter), ids: [...ids].sort() };
       const count = await call((raw) => raw.changeListed(queue, listed, action === "retry"));

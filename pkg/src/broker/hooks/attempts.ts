@@ -13,6 +13,7 @@ export interface HandlerFailure {
   readonly after?: number | undefined;
   /** Of a saga's step: see src/saga/attempt.rs. */
   readonly applied?: 0 | 1;
+  readonly reason?: { readonly kind: string };
 }
 
 /** What is known about the earlier attempts to send one message. */

@@ -40,6 +40,8 @@ export function cancelRecordOf(queue: unknown, filter: unknown): StagedValue {
 export function recordOf(queue: unknown, body: unknown, given: unknown): StagedValue {
   const name = text(queue, "queue");
   const { raw, headers, signal } = reading(() => enqueueOptions(name, given, false));
+  if (raw.repeat !== undefined)
+    throw invalid("repeat", "can't be staged. Enqueue the series itself, at every start of the app");
   checkLimits(name, raw);
   signal?.throwIfAborted();
   const { after = [], ...others } = raw;

@@ -58,6 +58,8 @@ export interface Message<B = any, N extends string = string, S = any> {
   messageId: MessageId;
   /** When it was sent, by the sender's clock. */
   messageEnqueueTime: Date;
+  /** Of an occurrence of a series: when it was due. Otherwise null. */
+  scheduledFor: Date | null;
   /** As sent; {} when none were. */
   headers: Record<string, string>;
   /** The key that it was enqueued with, also in the error queue. */

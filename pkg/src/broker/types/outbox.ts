@@ -14,7 +14,7 @@ export interface StagingStore {
 /** The arguments of `stage` after the store: those of `enqueue`, for any queue of the definitions D. */
 export type StageArguments<D, Q = NamesOf<D>["lane"]> =
   IsUntyped<D> extends true
-    ? [queue: string, body?: unknown, options?: EnqueueOptions | undefined]
+    ? [queue: string, body?: unknown, options?: Omit<EnqueueOptions, "repeat"> | undefined]
     : Q extends unknown
       ? [queue: Q, ...message: EnqueueArguments<D, Q>]
       : never;

@@ -1,4 +1,4 @@
-import type { Handle, MessageId } from "./verbs.js";
+import type { Handle, MessageId, Repeat } from "./verbs.js";
 
 /**
  * Messages with the same key, such as a record's id, are handled in order. A delayed message takes its place in its key when it falls due, not when it is enqueued.
@@ -134,6 +134,8 @@ export interface PendingMessage<B = unknown> {
   reason?: Reason;
   /** When a "delayed" or "retrying" message becomes ready; otherwise null. */
   dueAt: Date | null;
+  /** The rule of the series to which it belongs, or null. The series' "delayed" message is its next occurrence. */
+  repeat: Repeat | null;
   /** The keys of its `after` that it still waits for. */
   after: {
     /** The queue of the key. */

@@ -14,10 +14,15 @@ export type NoDefinitions = any;
 export interface StepContext<Results = Record<string, Untyped>, D extends Definitions = NoDefinitions> {
   /** The run's id, as text. */
   readonly id: string;
-  /** The results of the steps that are done, by name. Those of later steps are absent, although the type lists them. */
+  /**
+   * The results of the steps that are done, by name. Those of later steps are absent, although the type lists them. If the run was started before a release
+   * added an earlier step, reading that step's result makes the run "stuck". `Object.hasOwn(step.results, name)` tells such a run.
+   */
   readonly results: Results;
   /** A UUID for the server. Every attempt at this call has the same one, and no other step, undo or run has it. */
   readonly idempotencyKey: string;
+  /** 1 for the first attempt at this call. An attempt that a closing tab has cut off counts too. */
+  readonly attempt: number;
   /** Aborts when the attempt is over without a commit, as when its `timeout` has passed, the run was abandoned or the broker has closed. */
   readonly signal: AbortSignal;
   /** What you do on it commits together with the step, and not at all if the step throws. */
@@ -52,6 +57,33 @@ export interface SagaStep<Input = unknown, Result = unknown, Context = StepConte
    * starts them again. Default: five minutes. Infinity is no limit.
    */
   timeout?: number | undefined;
+  /**
+   * The point of no return. Once this step is done, the run only goes forward: `cancel` resolves with false, the deadline no longer counts, and a later
+   * refusal makes it "stuck". A cancel or the deadline during an attempt without an answer waits for the answer. At most one step has it, and neither that
+   * step nor a later one has an `undo`. Default false.
+   */
+  pivot?: boolean | undefined;
+  /** The step's name, or names, in earlier releases. A run with such a name takes this step in its place, with the same idempotency keys. */
+  was?: string | readonly string[] | undefined;
+}
+
+/** Options of `waitFor`. */
+export interface WaitOptions<T> {
+  /**
+   * Milliseconds from when the run reaches the step. Afterwards the result is `otherwise`. Without that, the run compensates as "expired", or is "stuck"
+   * if its pivot is done. Default: it waits until its deadline, or for ever.
+   */
+  timeout?: number | undefined;
+  /** The result if `timeout` passes without a signal. It counts even if it is undefined. */
+  otherwise?: T;
+  /** As in {@link SagaStep}. */
+  was?: string | readonly string[] | undefined;
+}
+
+/** A step that waits for a signal with a value of type `T`. `waitFor` makes one. */
+export interface WaitStep<T> {
+  /** Only for the types. */
+  readonly run: () => T;
 }
 
 /** What is stored of a step's result. */
@@ -94,6 +126,11 @@ export type InferredSteps<
 export interface SagaOptions<Steps = Record<string, SagaStep>> {
   /** Each a {@link SagaStep}, in the order in which they run. A name has 1 to 128 characters, and is not a whole number. */
   steps: Steps;
+  /**
+   * Called for each run that ends, in any state. It is retried like a step, and what it does on `tx` commits once. A run is "done" or "undone" only after
+   * it, and `result` waits for it. If it throws `UnrecoverableError`, the run is "stuck".
+   */
+  onEnd?: ((run: Run, tx: Transaction) => unknown) | undefined;
   /** For how many milliseconds an ended run is remembered, so that its id can't start another. Default: 30 days. */
   keep?: number | undefined;
   /** How many runs this tab works on at once. Default 16. */
@@ -105,7 +142,10 @@ export type OnlyOptions<Given extends string> = {
   [Name in Given]?: Name extends keyof SagaOptions ? unknown : `${Name} is not an option of a saga`;
 };
 
-/** "stuck": an undo was refused, and the run waits for `retry` or `abandon`. The last three are final. */
+/**
+ * The last three are final. A run that waits for a signal is "running". A "stuck" one can go neither forward nor back, and its `lastError` says why.
+ * It waits for `retry` or `abandon`, or for a tab that has the function which it lacks.
+ */
 export type RunState = "running" | "compensating" | "stuck" | "done" | "undone" | "abandoned";
 
 /** An entry of a run's history. */
@@ -116,14 +156,25 @@ export interface RunEvent {
    * | `"done"`, `"refused"` | The step's `run` has succeeded, or has thrown `UnrecoverableError` |
    * | `"unanswered"` | An attempt at the step's `run` may have taken effect, so the step is undone too |
    * | `"undone"` | The step's `undo` has succeeded |
-   * | `"cancelled"`, `"expired"`, `"abandoned"` | `cancel` was called, the deadline has passed, or `abandon` was called |
+   * | `"signalled"`, `"timedout"` | A step that waits has got its signal, maybe early, or has had none within its `timeout` |
+   * | `"expired"` | The deadline has passed, or the `timeout` of a wait without `otherwise` |
+   * | `"cancelled"`, `"abandoned"` | `cancel` or `abandon` was called |
    */
-  outcome: "done" | "refused" | "unanswered" | "undone" | "cancelled" | "expired" | "abandoned";
+  outcome:
+    | "done"
+    | "refused"
+    | "unanswered"
+    | "undone"
+    | "signalled"
+    | "timedout"
+    | "cancelled"
+    | "expired"
+    | "abandoned";
   /** Null if the entry concerns no step. */
   step: string | null;
   /** When it was committed. */
   at: Date;
-  /** Null for "done" and "undone". */
+  /** Null for "done", "undone", "signalled" and "timedout". */
   error: string | null;
 }
 
@@ -137,6 +188,8 @@ export type Run<Input = unknown, Results = Record<string, unknown>> = {
   steps: string[];
   /** The step that it runs or undoes, or at which it was abandoned. Otherwise null. After `cancel`, an attempt that is under way comes first. */
   step: string | null;
+  /** The step whose signal it waits for now, or null. */
+  waitingFor: string | null;
   /** For people: why the last attempt at `step` has failed, or else why the run compensates or has not become "done". */
   lastError: string | null;
   /** For code: why it has begun to compensate. Null if it has not. */
@@ -145,7 +198,7 @@ export type Run<Input = unknown, Results = Record<string, unknown>> = {
   retryAt: Date | null;
   /** When `start` was committed. */
   startedAt: Date;
-  /** Null until it has ended. */
+  /** Null until it has ended, and its `onEnd` is done. */
   endedAt: Date | null;
   /** As given to `start`. */
   deadline: Date | null;
@@ -179,14 +232,35 @@ export interface SagaRuns<Input = unknown, Results = Record<string, unknown>> {
     filter?: {
       /** Only the runs in this state. With "running", "compensating" or "stuck", no ended run is read. Default: all. */
       state?: RunState | undefined;
+      /** Only the runs that wait for a signal to this step. No other run is read. */
+      waitingFor?: string | undefined;
     },
     views?: Views,
   ): Rows<Run<Input, Results>>;
-  /** Makes a "running" run compensate, after the attempt that is under way, which is aborted 30 s later. Resolves with false for any other. */
+  /**
+   * Gives a step that waits its result, in any tab and at any time. A signal that comes early is kept. Resolves with true once the value is stored.
+   * Resolves with false, and changes nothing, if the step has had a signal or its timeout, or if the run compensates or has ended.
+   *
+   * Errors: ConversationNotFound if the id has no run; InvalidArgument if the run has no such step that waits; NotCloneable, MessageTooLarge; storage
+   * errors. If the step takes no signal any more when `tx` commits, that commit fails with Conflict.
+   */
+  signal(
+    id: Key,
+    step: string,
+    value?: unknown,
+    options?: {
+      /** The value is stored when this transaction commits. */
+      tx?: Transaction | undefined;
+    },
+  ): Promise<boolean>;
+  /**
+   * Makes a run compensate, after the attempt that is under way, which is aborted 30 s later. Resolves with false if the run compensates already, is past
+   * its pivot, has ended or is unknown.
+   */
   cancel(id: Key): Promise<boolean>;
-  /** Ends a run's wait for its next attempt, or tries a stuck undo again. Resolves with false if it neither waits nor is stuck. */
+  /** Ends a run's wait for its next attempt, or tries a stuck call again. During an attempt, it ends the wait that follows that. Otherwise resolves with false. */
   retry(id: Key): Promise<boolean>;
-  /** Ends a run where it stands, and aborts the attempt that is under way. Resolves with false if it has ended or is unknown. */
+  /** Ends a run where it stands, and aborts the attempt that is under way. It also gives up an `onEnd` that keeps failing. Resolves with false if it has ended or is unknown. */
   abandon(id: Key): Promise<boolean>;
 }
 
@@ -204,14 +278,14 @@ export interface Saga<Input = unknown, Results = Record<string, unknown>>
     id: Key,
     input: Input,
     options?: {
-      /** If the run is not done by then, it compensates, as after `cancel`. Undos have no deadline. Default: none. */
+      /** If the run is not done by then, it compensates, as after `cancel`. Undos have no deadline, and nor has a run after its pivot. Default: none. */
       deadline?: Instant | undefined;
       /** The run is stored when this transaction commits. */
       tx?: Transaction | undefined;
     },
   ): Promise<boolean>;
   /**
-   * Resolves with the run once it has ended or is stuck.
+   * Resolves with the run once it has ended, after its `onEnd`, or is stuck.
    *
    * Errors: ConversationNotFound if the id has no run; Timeout; Closed.
    */

@@ -85,7 +85,7 @@ export interface Verbs<D extends Definitions = any> {
 
   /** Many messages for one lane, in order; or, with `ordered: false`, for several. All or none. Errors: as `enqueue`. */
   enqueueMany<Q extends NamesOf<D>["lane"]>(
-    queue: Q, bodies: readonly QueueBodyOf<D, Q>[], options?: Omit<EnqueueOptions, "dedupeId">,
+    queue: Q, bodies: readonly QueueBodyOf<D, Q>[], options?: Omit<EnqueueOptions, "dedupeId" | "repeat">,
   ): Promise<MessageId[]>;
 
   /**
@@ -211,7 +211,35 @@ export interface EnqueueOptions extends SendOptions {
   dedupeWindow?: number;
   /** 1 to 10, higher first, default 5. Each priority of a key is a lane of its own. */
   priority?: number;
+  /**
+   * Needs `key`. Makes the message a series: it enters the queue again and again, each time with a new id. A key has one series, so pass this at every
+   * start of the app. With the same rule, the series keeps its next time, and takes this body. `delay` or `deliverAt` names the first occurrence of a new
+   * series. Cancelling the key ends it. The call resolves with the id of the next occurrence.
+   *
+   * An occurrence is left out while an earlier one is not done. One that fails for good moves to the error queue. Not together with `after` or `dedupeId`,
+   * and not for `stage`. Default: the message arrives once.
+   */
+  repeat?: Repeat;
 }
+
+/** The rule of a series. */
+export type Repeat =
+  | {
+    /** The device's local time, from "00:00" to "23:59", with seconds if you like. */
+    at: string;
+    /** At least one. 1 is Monday, and 7 is Sunday. Default: every day. */
+    weekdays?: readonly number[] | undefined;
+    /** Not together with `at`. */
+    every?: undefined;
+  }
+  | {
+    /** Milliseconds from one occurrence to the next, at least 1 000. */
+    every: number;
+    /** Not together with `every`. */
+    at?: undefined;
+    /** Only with `at`. */
+    weekdays?: undefined;
+  };
 
 /** One of the messages of `sendMany`. */
 export interface OutgoingMessage {

@@ -6,7 +6,7 @@ export interface RawActivationOptions {
   acrossKeys: boolean | undefined;
   policy: Recoverability | undefined;
   /** Of a saga, which has settings of its own. */
-  steps: Rust.PlannedStep[] | undefined;
+  plan: Rust.Plan | undefined;
   isReplay: boolean;
   isDrain: boolean;
 }

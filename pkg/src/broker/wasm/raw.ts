@@ -182,9 +182,9 @@ export interface RawVerbs extends SharedExports {
   /** Without `timeout` the timer is cancelled. `body`: that of the DialogTimer. */
   beginConversationTimer(handle: string, timeout: number | undefined, name: string, body: unknown, packing: number, size: number): Promise<void>;
   setGroupState(group: string, value: unknown, packing: number, size: number): Promise<void>;
-  changeRun(saga: string, id: string, action: Extract<RawRunAction, string>): Promise<boolean>;
+  changeRun(saga: string, id: string, action: RawRunAction & { action: "cancel" | "retry" | "abandon" }): Promise<boolean>;
   /** A start under a used id resolves with the input of that run. */
-  changeRun(saga: string, id: string, action: RawRunAction): Promise<boolean | Rust.RawGroupState>;
+  changeRun(saga: string, id: string, action: RawRunAction & Rust.RawBody): Promise<boolean | Rust.RawGroupState>;
 }
 /** The views. Those of a transaction show what its commit would leave. */
 export interface RawViews extends SharedExports {

@@ -53,6 +53,8 @@ const STATUSES: Record<RunEvent["outcome"], Status> = {
   unanswered: "No answer",
   undone: "Undone",
   cancelled: "Cancelled",
+  signalled: "Done",
+  timedout: "No answer",
   expired: "Deadline passed",
   abandoned: "Abandoned",
 };

@@ -124,6 +124,7 @@ function rowOf(record: Listed, blockedBy: string | null, problem?: string): Row 
     returned: false,
     expiresAt: null,
     timeToLive: null,
+    repeat: null,
     ...(lastError !== null && record.reason && { reason: { ...record.reason } }),
   };
   if (isFailed(record)) return { ...row, state: "failed", attempts: 1, blockedBy: null, mayBeApplied, lastError };

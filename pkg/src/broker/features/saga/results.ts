@@ -34,7 +34,7 @@ export class ResultWaits {
         const text = `${subject} was not started, or has ended longer ago than \`keep\`. Await \`start\` first.`;
         throw new BrokerError("ConversationNotFound", text, { details });
       }
-      return run.state === "running" || run.state === "compensating" ? undefined : run;
+      return run.state === "stuck" || run.endedAt !== null ? run : undefined;
     };
     const waiter: Waiter = {};
     if (this.#waiters.set(waiter, `result:${id}`).size === 1) this.#listen("addEventListener");

@@ -3,23 +3,26 @@ import { unpack } from "../../body/blobs.js";
 import { dateOrNull } from "../../body/messages.js";
 import { type Core, openRaw, rethrowOf } from "../../client/core.js";
 import { RowPages } from "../../client/rows.js";
+import { VERBS, type VerbCalls } from "../../client/verbs.js";
 import { VIEWS, type ViewCalls } from "../../client/views.js";
 import type { Views } from "../../types/broker.js";
 import type { Rows } from "../../types/messages.js";
 import type { Key } from "../../types/pending.js";
 import type { Run, SagaRuns } from "../../types/saga.js";
-import { keyText, oneOf, options } from "../../../shared/check.js";
+import { describe, keyText, oneOf, options, text } from "../../../shared/check.js";
 import { noteRead } from "../../util/direct-reads.js";
-import { reading } from "../../../shared/errors.js";
-import type { Page, RawRun, RunFilter } from "../../wasm/generated.js";
+import { invalid, reading } from "../../../shared/errors.js";
+import type { Page, Plan, RawRun, RunFilter } from "../../wasm/generated.js";
 import { follow } from "../watch-views.js";
 
 const STATES = ["running", "compensating", "stuck", "done", "undone", "abandoned"] as const;
+/** The events that a run's `history` leaves out. */
+const NOTES = ["started", "ended", "undoadded", "waiting", "pivoted", "retried"];
 
 /** With its input and results decoded. `isLenient`: the codec's error stands in for a body. */
 export async function runOf(
   core: Core,
-  { events, retryAt, deadline, ...rest }: RawRun,
+  { events, retryAt, endedAt, deadline, ...rest }: RawRun,
   isLenient = false,
 ): Promise<Run> {
   const { conversationHandle } = rest;
@@ -44,22 +47,34 @@ export async function runOf(
     retryAt: dateOrNull(retryAt),
     deadline: dateOrNull(deadline),
     startedAt: all[0]?.at,
-    endedAt: all.find(({ outcome }) => outcome === "ended" || outcome === "abandoned")?.at ?? null,
-    history: all.filter(({ outcome }) => !["started", "undoadded", "ended"].includes(outcome)),
+    endedAt: dateOrNull(endedAt),
+    history: all.filter(({ outcome }) => !NOTES.includes(outcome)),
   } as Run;
 }
 
 export const runId = (id: unknown): string => reading(() => keyText(id, "id"));
 
+const verbsOf = (value: unknown): VerbCalls | undefined => (value as { [VERBS]?: VerbCalls })[VERBS];
+
+export function verbsFor(core: Core, tx: unknown): VerbCalls {
+  const verbs = reading(() => verbsOf(tx));
+  if (verbs?.broker !== core.name)
+    throw invalid("tx", `must be a transaction of the saga's broker, not ${describe(tx)}`);
+  return verbs;
+}
+
 export class Runs implements SagaRuns {
   readonly name: string;
   readonly #core: Core;
-  readonly #isLenient: boolean;
+  readonly #broker: EventTarget;
+  readonly #release: Plan | undefined;
 
-  constructor(core: Core, name: string, isLenient = false) {
+  /** Without a `release`, the steps have their stored names, and the codec's error stands in for a body. */
+  constructor(core: Core, broker: EventTarget, name: string, release?: Plan) {
     this.name = name;
     this.#core = core;
-    this.#isLenient = isLenient;
+    this.#broker = broker;
+    this.#release = release;
   }
 
   async get(id: Key, views?: Views): Promise<Run | undefined> {
@@ -68,7 +83,9 @@ export class Runs implements SagaRuns {
 
   list(filter?: unknown, views?: Views): Rows<Run> {
     return new RowPages(async (token, all) => {
-      const wanted = reading(() => options(filter, "filter", { state: (state, name) => oneOf(state, name, STATES) }));
+      const wanted = reading(() =>
+        options(filter, "filter", { state: (state, name) => oneOf(state, name, STATES), waitingFor: text }),
+      );
       const page = await this.#page(wanted, token, views);
       while (all && page.next !== null) {
         const { rows, next } = await this.#page(wanted, page.next, views);
@@ -77,6 +94,12 @@ export class Runs implements SagaRuns {
       }
       return page;
     });
+  }
+
+  async signal(id: Key, step: string, value?: unknown, given?: unknown): Promise<boolean> {
+    const { tx } = reading(() => options(given, "options", { tx: (tx) => tx }));
+    const action = { ...this.#release, action: "signal", step: reading(() => text(step, "step")) } as const;
+    return verbsFor(this.#core, tx ?? this.#broker).changeRun(this.name, runId(id), value, action);
   }
 
   cancel(id: Key): Promise<boolean> {
@@ -95,14 +118,19 @@ export class Runs implements SagaRuns {
     const core = this.#core;
     if (!follow(views, this.name, filter.id)) noteRead(core.name);
     const source = (views as { [VIEWS]?: ViewCalls } | undefined)?.[VIEWS] ?? openRaw(core);
-    const { rows, next } = await source.runs(this.name, filter, token).catch(rethrowOf(core));
-    return { rows: await Promise.all(rows.map((run) => runOf(core, run, this.#isLenient))), next };
+    const release = this.#release;
+    const { rows, next } = await source
+      .runs(this.name, { ...filter, ...(release && { release }) }, token)
+      .catch(rethrowOf(core));
+    return { rows: await Promise.all(rows.map((run) => runOf(core, run, release === undefined))), next };
   }
 
   /** After the starts before it, whose inputs may not be ready yet. */
   async #change(given: Key, action: "cancel" | "retry" | "abandon"): Promise<boolean> {
     const core = this.#core;
     const id = runId(given);
-    return core.line.run(openRaw(core), (raw) => raw.changeRun(this.name, id, action)).catch(rethrowOf(core));
+    return core.line
+      .run(openRaw(core), (raw) => raw.changeRun(this.name, id, { ...this.#release, action }))
+      .catch(rethrowOf(core));
   }
 }

@@ -1,6 +1,5 @@
 // `saga`. The engine decides what each run does next (src/saga), and steps.ts calls the application.
 import { type Core, openRaw, rethrowOf } from "../../client/core.js";
-import { VERBS, type VerbCalls } from "../../client/verbs.js";
 import type { Broker } from "../../types/broker.js";
 import type { Definitions } from "../../types/definitions.js";
 import type { Key } from "../../types/pending.js";
@@ -23,14 +22,15 @@ import { OWNER, type Owner, type ReaderPool, startPool } from "../activation.js"
 import { readers } from "../activation-settings.js";
 import type { Work } from "../handlers.js";
 import { ResultWaits } from "./results.js";
-import { Runs, runId } from "./runs.js";
-import { readSteps, takeStep } from "./steps.js";
+import { Runs, runId, verbsFor } from "./runs.js";
+import { readSteps, stepFunction, takeStep } from "./steps.js";
 
 /**
  * Defines a saga, and starts working on its runs in this tab. A run takes the steps in order. If one is refused, the run is cancelled or its deadline
  * passes, it undoes those that may have taken effect, last first. Call this in every tab, at every start of the app.
  *
- * A run keeps the list of steps that it was started with. If this release lacks the next one, the run waits for a release that has it.
+ * A run keeps the list of steps that it was started with. If this release lacks the next one, it leaves the run to a tab that has it.
+ * Without such a tab, the run is "stuck" until one opens.
  *
  * The types of the input and the results are inferred. Inside the steps, a result is `any` if its `run` has a parameter without a type.
  * `saga<Input, Results>(…)` types those too.
@@ -53,23 +53,26 @@ export async function saga(broker: Broker, name: string, given: unknown): Promis
   const owner = reading(() => (broker as { [OWNER]?: Owner } | undefined)?.[OWNER]);
   if (owner === undefined) throw invalid("broker", `must be what openBroker resolves with, not ${describe(broker)}`);
   const { core } = owner;
-  const { steps, keep, maxReaders } = reading(() => {
+  const { steps, onEnd, keep, maxReaders } = reading(() => {
     text(name, "name");
-    return options(given, "options", { steps: readSteps, keep: positiveMilliseconds, maxReaders: readers });
+    return options(given, "options", {
+      steps: readSteps,
+      onEnd: stepFunction,
+      keep: positiveMilliseconds,
+      maxReaders: readers,
+    });
   });
   if (steps === undefined) throw invalid("steps", "is missing: pass { steps: { name: { run, undo } } }");
-  const plan = { steps: [...steps].map(([name, { undo }]) => ({ name, hasUndo: undo !== undefined })), keep };
+  const plan = { steps: [...steps.values()].map(({ planned }) => planned), hasOnEnd: onEnd !== undefined, keep };
   await openRaw(core).defineSaga(name, plan).catch(rethrowOf(core));
   const work: Work = {
     isReplay: false,
-    steps: plan.steps,
-    timeoutOf: (step) => steps.get(step)?.timeout,
-    run: (_messages, tx, _attempt, _results, task) => takeStep(core, name, steps, task as RawTask, tx),
+    plan,
+    timeoutOf: (task) => (task.function === "onEnd" ? undefined : steps.get(task.step)?.timeout),
+    run: (_messages, tx, _attempt, _results, task) => takeStep(core, { name, steps, onEnd }, task as RawTask, tx),
   };
   return new RunningSaga(core, broker, name, plan, startPool(owner, name, work, { maxReaders }, false));
 }
-
-const verbsOf = (value: unknown): VerbCalls | undefined => (value as { [VERBS]?: VerbCalls })[VERBS];
 
 class RunningSaga extends Runs implements Saga {
   readonly #core: Core;
@@ -79,7 +82,7 @@ class RunningSaga extends Runs implements Saga {
   readonly #results: ResultWaits;
 
   constructor(core: Core, broker: Broker, name: string, plan: Plan, pool: ReaderPool) {
-    super(core, name);
+    super(core, broker, name, plan);
     this.#core = core;
     this.#broker = broker;
     this.#plan = plan;
@@ -96,10 +99,8 @@ class RunningSaga extends Runs implements Saga {
     const { deadline, tx = this.#broker } = reading(() =>
       options(given, "options", { deadline: instant, tx: (tx) => tx }),
     );
-    const verbs = reading(() => verbsOf(tx));
-    if (verbs?.broker !== this.#core.name)
-      throw invalid("tx", `must be a transaction of the saga's broker, not ${describe(tx)}`);
-    return verbs.startRun(this.name, runId(id), input, { ...this.#plan, deadline });
+    const action = { ...this.#plan, deadline, action: "start" } as const;
+    return verbsFor(this.#core, tx).changeRun(this.name, runId(id), input, action);
   }
 
   result(id: Key, options?: unknown): Promise<Run> {
