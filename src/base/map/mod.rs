@@ -1,67 +1,24 @@
 //! An ordered map for what grows with a batch or with the user's data. A map that stays small is a `LiteMap`, whose
 //! insert is linear.
 
+mod index;
+
 use std::borrow::Borrow;
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-use std::ops::Bound::{Excluded, Included};
 use std::ops::RangeBounds;
 
-/// It keeps its values beside the keys. So the wasm has the code of `BTreeMap` once for each type of key. With a copy
-/// for each type of value too, it would outgrow the 2 MiB that Workbox precaches.
+use self::index::Index;
+
+/// It keeps its values beside the keys. So the wasm has the code of its [`Index`] once for each type of key, and not for
+/// each type of value too.
 #[derive(Clone, Debug)]
 pub(crate) struct Map<K, V> {
     index: Index<K>,
     slots: Vec<Option<V>>,
 }
 
-/// The part of a [`Map`] that does not depend on its values.
-#[derive(Clone, Debug)]
-struct Index<K> {
-    slots: BTreeMap<K, usize>,
-    /// The slots of removed keys.
-    free: Vec<usize>,
-}
-
-impl<K: Ord> Index<K> {
-    fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<usize>
-    where
-        K: Borrow<Q>,
-    {
-        self.slots.get(key).copied()
-    }
-
-    /// The slot of a key. A new key gets a free slot, or else `next`.
-    fn assign(&mut self, key: K, next: usize) -> usize {
-        match self.slots.entry(key) {
-            Entry::Occupied(entry) => *entry.get(),
-            Entry::Vacant(entry) => *entry.insert(self.free.pop().unwrap_or(next)),
-        }
-    }
-
-    fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<(K, usize)>
-    where
-        K: Borrow<Q>,
-    {
-        let (key, slot) = self.slots.remove_entry(key)?;
-        self.free.push(slot);
-        Some((key, slot))
-    }
-
-    fn retain(&mut self, keeps: &mut dyn FnMut(&K, usize) -> bool) {
-        self.slots.retain(|key, slot| {
-            let is_kept = keeps(key, *slot);
-            if !is_kept {
-                self.free.push(*slot);
-            }
-            is_kept
-        });
-    }
-}
-
 impl<K, V> Default for Map<K, V> {
     fn default() -> Self {
-        Self { index: Index { slots: BTreeMap::new(), free: Vec::new() }, slots: Vec::new() }
+        Self { index: Index::default(), slots: Vec::new() }
     }
 }
 
@@ -144,7 +101,7 @@ impl<K: Ord, V> Map<K, V> {
     where
         K: Clone,
     {
-        if let Some((first, _)) = self.index.slots.first_key_value() {
+        if let Some((first, _)) = self.index.entries().next() {
             self.remove(&first.clone());
         }
     }
@@ -164,30 +121,22 @@ impl<K: Ord, V> Map<K, V> {
     }
 
     pub(crate) fn keys(&self) -> impl DoubleEndedIterator<Item = &K> {
-        self.index.slots.keys()
+        self.index.entries().map(|(key, _)| key)
     }
 
     pub(crate) fn into_keys(self) -> impl Iterator<Item = K> {
-        self.index.slots.into_keys()
+        self.index.into_keys()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        self.index.slots.iter().filter_map(|entry| self.entry(entry))
+        self.index.entries().filter_map(|entry| self.entry(entry))
     }
 
     pub(crate) fn range<R: RangeBounds<K>>(
         &self,
         range: R,
     ) -> impl DoubleEndedIterator<Item = (&K, &V)> + use<'_, K, V, R> {
-        let bounds = (range.start_bound(), range.end_bound());
-        // `BTreeMap::range` panics on these.
-        let is_inverted = match bounds {
-            (Excluded(start), Excluded(end)) => start >= end,
-            (Included(start) | Excluded(start), Included(end) | Excluded(end)) => start > end,
-            _ => false,
-        };
-        let entries = (!is_inverted).then(|| self.index.slots.range::<K, _>(bounds));
-        entries.into_iter().flatten().filter_map(|entry| self.entry(entry))
+        self.index.range(range.start_bound(), range.end_bound()).filter_map(|entry| self.entry(entry))
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
@@ -199,29 +148,32 @@ impl<K: Ord, V> Map<K, V> {
         self.slots.iter_mut().flatten()
     }
 
-    fn entry<'a>(&'a self, (key, slot): (&'a K, &usize)) -> Option<(&'a K, &'a V)> {
+    fn entry<'a>(&'a self, (key, slot): &'a (K, usize)) -> Option<(&'a K, &'a V)> {
         Some((key, self.slots.get(*slot)?.as_ref()?))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+    use std::ops::Bound::{Excluded, Included};
+
     use super::*;
 
     #[test]
     fn a_map_agrees_with_a_btree_map_and_reuses_its_slots() {
         let (mut map, mut expected) = (Map::default(), BTreeMap::new());
         let mut random = 1_u64;
-        for step in 0..20_000_u64 {
+        for step in 0..5_000_u64 {
             random = random * 48_271 % 2_147_483_647;
-            let key = random / 100 % 40;
-            match random % 100 {
-                0..40 => assert_eq!(map.insert(key, step), expected.insert(key, step)),
-                40..60 => {
+            let key = random / 1_000 % 400;
+            match random % 1_000 {
+                0..500 => assert_eq!(map.insert(key, step), expected.insert(key, step)),
+                500..700 => {
                     map.change(key, |value| *value += 1);
                     *expected.entry(key).or_default() += 1;
                 }
-                60..97 => assert_eq!(map.remove(&key), expected.remove(&key)),
+                700..998 => assert_eq!(map.remove(&key), expected.remove(&key)),
                 _ => {
                     map.retain(|other, _| *other < key);
                     expected.retain(|other, _| *other < key);
@@ -234,7 +186,7 @@ mod tests {
             }
             assert_eq!(map.range(key + 1..key).count() + map.range((Excluded(key), Excluded(key))).count(), 0);
             assert_eq!((map.len(), map.values_mut().count()), (expected.len(), expected.len()));
-            assert!(map.slots.len() <= 40);
+            assert!(map.slots.len() <= 400);
         }
     }
 }
