@@ -11,12 +11,15 @@ export interface StagingStore {
   add(value: any): unknown;
 }
 
-/** The arguments of `stage` after the store: those of `enqueue`, for any queue of the definitions D. */
+/** A series can't be staged. */
+type StageOptions = Omit<EnqueueOptions, "repeat">;
+
+/** The arguments of `stage` after the store: those of `enqueue` without `repeat`, for any queue of the definitions D. */
 export type StageArguments<D, Q = NamesOf<D>["lane"]> =
   IsUntyped<D> extends true
-    ? [queue: string, body?: unknown, options?: Omit<EnqueueOptions, "repeat"> | undefined]
+    ? [queue: string, body?: unknown, options?: StageOptions | undefined]
     : Q extends unknown
-      ? [queue: Q, ...message: EnqueueArguments<D, Q>]
+      ? [queue: Q, ...message: EnqueueArguments<D, Q, StageOptions>]
       : never;
 
 /** Options of `openOutbox`. */
@@ -35,7 +38,7 @@ export interface Outbox<D extends Definitions = any> {
    * Stages a message, and resolves with its id after the commit. The write and its commit are issued before the call returns, so it works in `pagehide`.
    * Errors: InvalidArgument, NotCloneable, QuotaExceeded, StorageUnavailable, Closed.
    */
-  enqueue<Q extends NamesOf<D>["lane"]>(queue: Q, ...message: EnqueueArguments<D, Q>): Promise<MessageId>;
+  enqueue<Q extends NamesOf<D>["lane"]>(queue: Q, ...message: EnqueueArguments<D, Q, StageOptions>): Promise<MessageId>;
   /** The number of messages that are staged and not yet relayed. Errors: StorageUnavailable, Closed. */
   count(): Promise<number>;
   /** Closes the connection. Writes that were issued still commit. */

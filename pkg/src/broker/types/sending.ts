@@ -49,7 +49,7 @@ export type Sendable<S> =
 /** The arguments after the message type N. */
 export type SendArguments<S, N> = BodyAndOptions<IsAny<S> extends true ? unknown : At<S, N>, SendOptions>;
 /** The arguments after the queue Q. */
-export type EnqueueArguments<D, Q> = BodyAndOptions<QueueBodyOf<D, Q>, EnqueueOptions>;
+export type EnqueueArguments<D, Q, Options = EnqueueOptions> = BodyAndOptions<QueueBodyOf<D, Q>, Options>;
 
 /** B is never after a wrong name. Accepting any body then keeps the error on the name. */
 type BodyAndOptions<B, Options> =
