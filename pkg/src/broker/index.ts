@@ -37,7 +37,7 @@ export type { Relay, RelaySource } from "./types/outbox.js";
 export type { Outcome, OutcomeFilter } from "./types/outcomes.js";
 export type { Dependency, Key, PendingFilter, PendingMessage, Progress, Reason } from "./types/pending.js";
 export type { Received, Retained, Selected, SystemMessages } from "./types/receiving.js";
-export type { Run, RunEvent, RunState, Saga, SagaOptions, SagaRuns, SagaStep, StepContext, UndoContext, WaitOptions, WaitStep } from "./types/saga.js";
+export type { EndedRun, Run, RunEvent, RunState, Saga, SagaOptions, SagaRuns, SagaStep, StepContext, UndoContext, WaitOptions, WaitStep } from "./types/saga.js";
 export type { BodyOf, QueueBodyOf, Sends } from "./types/sending.js";
 export type { Acknowledgement, Delivery, Envelope, MessageEnvelope, Route, SendResult, Transport } from "./types/transmission.js";
 export type {

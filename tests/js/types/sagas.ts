@@ -109,7 +109,7 @@ saga(broker, "closing", { steps: { parts: { run: (job: Job, step) => post(job, s
 saga(broker, "closing", { steps: { parts: { run: (job: Job) => job, timeout: "30s" } } });
 // @ts-expect-error says 'rum' does not exist
 saga(broker, "closing", { steps: { parts: { rum: (job: Job) => job } } });
-// @ts-expect-error says is not assignable to type 'SagaStep<number
+// @ts-expect-error says SagaStep<number
 saga(broker, "closing", { steps: { parts, charge: { run: (id: number) => id } } });
 // @ts-expect-error says '"male"' is not assignable to parameter of type '"jobs" | "mail"'
 saga(broker, "closing", { steps: { mail: { run: (job: Job, step) => step.tx.enqueue("male", job) } } });

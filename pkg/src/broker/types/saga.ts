@@ -1,5 +1,5 @@
 import "./disposable.js";
-import type { Transaction, Views } from "./broker.js";
+import type { Broker, Transaction, Views } from "./broker.js";
 import type { Definitions } from "./definitions.js";
 import type { Rows } from "./messages.js";
 import type { Key } from "./pending.js";
@@ -80,15 +80,22 @@ export interface WaitOptions<T> {
   was?: string | readonly string[] | undefined;
 }
 
-/** A step that waits for a signal with a value of type `T`. `waitFor` makes one. */
-export interface WaitStep<T> {
-  /** Only for the types. */
-  readonly run: () => T;
+/** A step that waits for a signal with a value of type `T`. `waitFor` makes one. Leave out `Mark`, by which `saga` finds the waits. */
+export interface WaitStep<T = unknown, Mark = true> {
+  /** For TypeScript only; absent at run time. */
+  readonly "~wait": [value: T, mark: Mark];
+  /** As in {@link SagaStep}. */
+  was?: string | readonly string[] | undefined;
 }
 
 /** What is stored of a step's result. */
 type Stored<Result> = Result extends Response | readonly [Response, ...Response[]] ? undefined : Result;
 type StoredResults<Results> = { [Name in keyof Results]: Stored<Results[Name]> };
+
+/** What the steps may resolve with, if these results are to be stored. */
+export type Storing<Results> = {
+  [Name in keyof Results]: Results[Name] | (undefined extends Results[Name] ? Response : never);
+};
 
 /** The result of the step `Name`, if TypeScript has inferred it. */
 type ResultIn<Known, Name> = Name extends keyof Known
@@ -103,34 +110,58 @@ type ResultIn<Known, Name> = Name extends keyof Known
  */
 export type KnownResults<Results> = { [Name in keyof Results]: ResultIn<Results, Name> };
 
+/** The run as `onEnd` sees it: another early copy, so that `onEnd` fixes neither `Input` nor `Results`. */
+export type KnownRun<Input, Results> = EndedRun<unknown extends Input ? Untyped : Input, KnownResults<Results>>;
+
 /**
- * The steps by name. Through `keyof Results`, TypeScript infers only `Results`. Through `Names`, it infers `Input` too. An intersection of two
- * mapped types would leave the functions' parameters untyped in TypeScript 5.4.
+ * The steps by name. Through `keyof Results`, TypeScript infers only `Results`. Through `keyof Marks`, it infers `true` for each wait. Through `Names`,
+ * it infers `Input` too. An intersection of mapped types would leave the functions' parameters untyped in TypeScript 5.4.
  */
 export type InferredSteps<
   Input,
-  Results extends Record<Names, unknown>,
+  Results extends Record<Names | keyof Marks, unknown>,
   D extends Definitions,
   Names extends PropertyKey,
   Known,
+  Marks,
 > = {
-  [Name in keyof Results | Names]: SagaStep<
-    Input,
-    Results[Name],
-    NoInfer<StepContext<Known, D>>,
-    NoInfer<UndoContext<ResultIn<Known, Name>, Known, D>>
-  >;
+  [Name in keyof Results | keyof Marks | Names]:
+    | SagaStep<
+        Input,
+        Results[Name],
+        NoInfer<StepContext<Known, D>>,
+        NoInfer<UndoContext<ResultIn<Known, Name>, Known, D>>
+      >
+    | WaitStep<Results[Name], Name extends keyof Marks ? Marks[Name] : true>;
 };
 
-/** Options of `saga`. */
-export interface SagaOptions<Steps = Record<string, SagaStep>> {
-  /** Each a {@link SagaStep}, in the order in which they run. A name has 1 to 128 characters, and is not a whole number. */
+/** The names of the steps for which {@link InferredSteps} has inferred `true`. */
+type Marked<Marks> = keyof { [Name in keyof Marks as Marks[Name] extends true ? Name : never]: Name };
+/** The names of the steps that wait. Without any, it is the default `string`, so that the saga is a plain `Saga<Input, Results>`. */
+export type WaitsIn<Marks> = [Marked<Marks>] extends [never] ? string : `${Marked<Marks> & string}`;
+
+/** A wait's result is whatever `signal` accepts. So a declared type counts, even if that of `otherwise` is narrower. */
+export type WithSignals<Results, Declared, Marks> = unknown extends Declared
+  ? Results
+  : { [Name in keyof Results]: Name extends Marked<Marks> & keyof Declared ? Declared[Name] : Results[Name] };
+
+/** The definitions of a broker. Definitions stay as they are. */
+export type DefinitionsOf<Source> = Source extends Broker<infer D> ? D : Extract<Source, Definitions>;
+
+/** Options of `saga`. `Ended` is the run that `onEnd` gets. */
+export interface SagaOptions<
+  Steps = Record<string, SagaStep | WaitStep>,
+  Ended = EndedRun,
+  D extends Definitions = NoDefinitions,
+> {
+  /** Each a {@link SagaStep} or a `waitFor`, in the order in which they run. A name has 1 to 128 characters, and is not a whole number. */
   steps: Steps;
   /**
    * Called for each run that ends, in any state. It is retried like a step, and what it does on `tx` commits once. A run is "done" or "undone" only after
-   * it, and `result` waits for it. If it throws `UnrecoverableError`, the run is "stuck".
+   * it, and `result` waits for it. If it throws `UnrecoverableError`, the run is "stuck". Write it after `steps`: before them, TypeScript has not
+   * yet inferred all of the run's input and results, and makes the rest `any`.
    */
-  onEnd?: ((run: Run, tx: Transaction) => unknown) | undefined;
+  onEnd?: ((run: Ended, tx: Transaction<D>) => unknown) | undefined;
   /** For how many milliseconds an ended run is remembered, so that its id can't start another. Default: 30 days. */
   keep?: number | undefined;
   /** How many runs this tab works on at once. Default 16. */
@@ -178,8 +209,8 @@ export interface RunEvent {
   error: string | null;
 }
 
-/** A run of a saga. Once it is "done", it has the result of every step. */
-export type Run<Input = unknown, Results = Record<string, unknown>> = {
+/** A run of a saga. Once it is "done", it has the result of every step. The type parameters are those of {@link Saga}. */
+export type Run<Input = unknown, Results = Record<string, unknown>, Waits extends string = string> = {
   /** As text. */
   id: string;
   /** What it was started with. */
@@ -189,7 +220,7 @@ export type Run<Input = unknown, Results = Record<string, unknown>> = {
   /** The step that it runs or undoes, or at which it was abandoned. Otherwise null. After `cancel`, an attempt that is under way comes first. */
   step: string | null;
   /** The step whose signal it waits for now, or null. */
-  waitingFor: string | null;
+  waitingFor: Waits | null;
   /** For people: why the last attempt at `step` has failed, or else why the run compensates or has not become "done". */
   lastError: string | null;
   /** For code: why it has begun to compensate. Null if it has not. */
@@ -221,22 +252,35 @@ export type Run<Input = unknown, Results = Record<string, unknown>> = {
     }
 );
 
-/** The runs of a saga, whichever tab works on them. An id is a string or a number, of at most 1 024 characters. */
-export interface SagaRuns<Input = unknown, Results = Record<string, unknown>> {
+/** The arguments of `signal` after the step, whose result is `T`. */
+type ValueAndOptions<T, Options> = undefined extends T
+  ? [value?: T, options?: Options | undefined]
+  : [value: T, options?: Options | undefined];
+
+/** A run as `onEnd` gets it. */
+export type EndedRun<Input = unknown, Results = Record<string, unknown>> = Run<Input, Results, never> & {
+  /** How it has ended. */
+  state: "done" | "undone" | "abandoned";
+  /** When it has ended. */
+  endedAt: Date;
+};
+
+/** The runs of a saga, whichever tab works on them. An id is a string or a number, of at most 1 024 characters. The type parameters are those of {@link Saga}. */
+export interface SagaRuns<Input = unknown, Results = Record<string, unknown>, Waits extends string = string> {
   /** The saga's name, which is also that of its queue. */
   readonly name: string;
   /** The run with this id, or undefined. In a `watch`, pass its `views`, and in a transaction `tx`. */
-  get(id: Key, views?: Views): Promise<Run<Input, Results> | undefined>;
+  get(id: Key, views?: Views): Promise<Run<Input, Results, Waits> | undefined>;
   /** The runs, oldest first. In a `watch`, pass its `views`, and in a transaction `tx`. */
-  list(
+  list<Step extends keyof Results & Waits>(
     filter?: {
       /** Only the runs in this state. With "running", "compensating" or "stuck", no ended run is read. Default: all. */
       state?: RunState | undefined;
       /** Only the runs that wait for a signal to this step. No other run is read. */
-      waitingFor?: string | undefined;
+      waitingFor?: Step | undefined;
     },
     views?: Views,
-  ): Rows<Run<Input, Results>>;
+  ): Rows<Run<Input, Results, Waits>>;
   /**
    * Gives a step that waits its result, in any tab and at any time. A signal that comes early is kept. Resolves with true once the value is stored.
    * Resolves with false, and changes nothing, if the step has had a signal or its timeout, or if the run compensates or has ended.
@@ -244,14 +288,16 @@ export interface SagaRuns<Input = unknown, Results = Record<string, unknown>> {
    * Errors: ConversationNotFound if the id has no run; InvalidArgument if the run has no such step that waits; NotCloneable, MessageTooLarge; storage
    * errors. If the step takes no signal any more when `tx` commits, that commit fails with Conflict.
    */
-  signal(
+  signal<Step extends keyof Results & Waits>(
     id: Key,
-    step: string,
-    value?: unknown,
-    options?: {
-      /** The value is stored when this transaction commits. */
-      tx?: Transaction | undefined;
-    },
+    step: Step,
+    ...rest: ValueAndOptions<
+      Results[Step],
+      {
+        /** The value is stored when this transaction commits. */
+        tx?: Transaction | undefined;
+      }
+    >
   ): Promise<boolean>;
   /**
    * Makes a run compensate, after the attempt that is under way, which is aborted 30 s later. Resolves with false if the run compensates already, is past
@@ -264,9 +310,13 @@ export interface SagaRuns<Input = unknown, Results = Record<string, unknown>> {
   abandon(id: Key): Promise<boolean>;
 }
 
-/** A saga that this tab works on. */
-export interface Saga<Input = unknown, Results = Record<string, unknown>>
-  extends SagaRuns<Input, Results>,
+/**
+ * A saga that this tab works on.
+ * @typeParam Results Each step's result by the step's name. That of a wait is the value of its signal.
+ * @typeParam Waits The names of the steps that wait. Without it, `signal` and `list` accept the name of any step.
+ */
+export interface Saga<Input = unknown, Results = Record<string, unknown>, Waits extends string = string>
+  extends SagaRuns<Input, Results, Waits>,
     AsyncDisposable {
   /**
    * Stores a run. Resolves with false, and changes nothing, if the id has one with the same input.
@@ -297,7 +347,7 @@ export interface Saga<Input = unknown, Results = Record<string, unknown>>
       /** After so many milliseconds, the wait ends with Timeout. The run goes on. Default: no limit. */
       timeout?: number;
     },
-  ): Promise<Run<Input, Results>>;
+  ): Promise<Run<Input, Results, Waits>>;
   /** This tab takes no more steps. Resolves when those that are under way have settled. The other calls keep working. */
   stop(): Promise<void>;
 }

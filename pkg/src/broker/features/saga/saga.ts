@@ -4,13 +4,18 @@ import type { Broker } from "../../types/broker.js";
 import type { Definitions } from "../../types/definitions.js";
 import type { Key } from "../../types/pending.js";
 import type {
+  DefinitionsOf,
   InferredSteps,
   KnownResults,
+  KnownRun,
   NoDefinitions,
   OnlyOptions,
   Run,
   Saga,
   SagaOptions,
+  Storing,
+  WaitsIn,
+  WithSignals,
 } from "../../types/saga.js";
 import { bindMembers } from "../../util/bind.js";
 import { describe, instant, options, positiveMilliseconds, text } from "../../../shared/check.js";
@@ -33,22 +38,37 @@ import { readSteps, stepFunction, takeStep } from "./steps.js";
  * Without such a tab, the run is "stuck" until one opens.
  *
  * The types of the input and the results are inferred. Inside the steps, a result is `any` if its `run` has a parameter without a type.
- * `saga<Input, Results>(…)` types those too.
+ * To type those too, give the variable a type: the input, each step's result, and the names of the steps that wait.
+ *
+ * ```ts
+ * const checkout: Saga<Bill, { hold: Hold; tip: number }, "tip"> = await saga(broker, "checkout", { steps });
+ * ```
+ *
+ * Type arguments turn all inference off. In `saga<Input, Results>(…)`, `tx` is untyped unless you add a third: `typeof broker`, or the type of its
+ * definitions. Either way, `signal` then accepts the name of any step.
  *
  * Errors: InvalidArgument; DefinitionConflict if an ordinary queue has the name; storage errors.
  */
 export function saga<
   Input,
-  Results extends Record<Names, unknown>,
-  D extends Definitions = NoDefinitions,
+  Results extends Storing<Declared> & Record<Names | keyof Marks, unknown>,
+  Source extends Broker | Definitions = NoDefinitions,
+  // The rest is only ever inferred.
+  D extends Definitions = DefinitionsOf<Source>,
   Names extends PropertyKey = never,
-  Known = KnownResults<Results>,
+  Marks = unknown,
+  // The results in the type that the caller expects. The conditional return type exists only to infer them.
+  Declared = unknown,
+  Known = KnownResults<WithSignals<Results, Declared, Marks>>,
+  Ended = KnownRun<Input, WithSignals<Results, Declared, Marks>>,
   Given extends string = never,
 >(
-  broker: Broker<D>,
+  // The second is for a `Source` that is itself a type parameter, whose `DefinitionsOf` TypeScript can't resolve.
+  broker: Broker<D> | NoInfer<Broker<Source & Definitions>>,
   name: string,
-  options: SagaOptions<InferredSteps<Input, Results, D, Names, Known>> & OnlyOptions<Given>,
-): Promise<Saga<Input, Results>>;
+  options: SagaOptions<InferredSteps<Input, Results, D, Names, Known, Marks>, NoInfer<Ended>, NoInfer<D>> &
+    OnlyOptions<Given>,
+): Promise<Saga<Input, [Declared] extends [never] ? Declared : Results, WaitsIn<Marks>>>;
 export async function saga(broker: Broker, name: string, given: unknown): Promise<Saga> {
   const owner = reading(() => (broker as { [OWNER]?: Owner } | undefined)?.[OWNER]);
   if (owner === undefined) throw invalid("broker", `must be what openBroker resolves with, not ${describe(broker)}`);

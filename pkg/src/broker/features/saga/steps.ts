@@ -37,6 +37,7 @@ const WAIT = /* @__PURE__ */ Symbol("waitFor");
  * A pause is a wait with a `timeout` and `otherwise`.
  *
  * Errors: `saga` checks the options.
+ * @typeParam T The signal's value. Default: the type of `otherwise`. Without that, the signal has no value.
  */
 export function waitFor<T = void>(options?: WaitOptions<T>): WaitStep<T> {
   return { [WAIT]: options } as unknown as WaitStep<T>;
