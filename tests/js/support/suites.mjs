@@ -175,7 +175,6 @@ const SLOW = [
   "docs-nats",
   "docs-offline-sync",
   "docs-related",
-  "docs-reminder",
   "background-sync-frame",
   "fetch-leaving",
   "fetch-sync",

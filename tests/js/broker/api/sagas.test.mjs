@@ -28,6 +28,7 @@ test("a step gets the input, the earlier results and a key, and a run has them a
     state: "done",
     steps: ["parts", "charge", "report"],
     step: null,
+    waitingFor: null,
     results: { parts: new Set([1]), charge: undefined, report: 3 },
     lastError: null,
     cause: null,
@@ -306,6 +307,15 @@ test("bad input is refused by name, and stores nothing", async (h, pb, t) => {
     [{ steps: { a: {} } }, "steps.a.run"],
     [{ steps: { a: { run, compensate: run } } }, "steps.a.compensate"],
     [{ steps: { a: { run, timeout: 0 } } }, "steps.a.timeout"],
+    [{ steps: { a: { run, pivot: "yes" } } }, "steps.a.pivot"],
+    [{ steps: { a: { run, was: [1] } } }, "steps.a.was[0]"],
+    [{ steps: { a: pb.waitFor } }, "steps.a"],
+    [{ steps: { a: pb.waitFor(5_000) } }, "steps.a"],
+    [{ steps: { a: pb.waitFor({ timeout: -1 }) } }, "steps.a.timeout"],
+    [{ steps: { a: pb.waitFor({ timeout: Date.now() }) } }, "steps.a.timeout"],
+    [{ steps: { a: pb.waitFor({ timeout: 1, otherwise: run }) } }, "steps.a.otherwise"],
+    [{ steps: { a: { ...pb.waitFor(), undo: run } } }, "steps.a.undo"],
+    [{ steps: { a: { run } }, onEnd: "closed" }, "onEnd"],
     [{ steps: { b: { run }, 1: { run } } }, 'steps["1"]'],
     [{ steps: { "": { run } } }, "step"],
     [{ steps: { a: { run } }, keep: Date.now() }, "keep"],
@@ -330,6 +340,9 @@ test("bad input is refused by name, and stores nothing", async (h, pb, t) => {
   await refused(saga.start(1, null, { tx: {} }), "tx");
   await (await t.open()).transaction((tx) => refused(saga.start(1, null, { tx }), "tx"));
   await h.rejects(saga.start(1, run), { code: "NotCloneable" });
+  await refused(saga.signal(1), "step");
+  await refused(saga.signal(1, "a", 0, { tx: {} }), "tx");
+  await refused(saga.list({ waitingFor: true }).first(), "filter.waitingFor");
   await refused(saga.list({ state: "failed" }).first(), "filter.state");
   h.equal(await broker.count("closing"), 0);
 });

@@ -46,7 +46,7 @@ for (const [file, isRefused] of formats.flatMap((file) => [[file, false], [file,
   }, { argument: { encoded: saved(file), isRefused } });
 }
 
-for (const format of [6, 7]) {
+for (const format of [6, 7, 8]) {
   inPage(`an upgrade from format ${format} writes no record, and keeps that format's builds out`, async (h, pb, encoded) => {
     const { dump, restore } = await import("/fixtures/database.mjs");
     const { openAt } = await import("/fixtures/stocked.mjs");

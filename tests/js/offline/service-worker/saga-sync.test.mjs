@@ -100,3 +100,12 @@ inPage(
     await h.until(() => late.length === 1, "a request for the run that waits already");
   }),
 );
+
+inPage(
+  "a run that waits for a signal does not fail an event",
+  given(async (h, pb, t) => {
+    const page = await t.pageWithRuns("waiting");
+    t.handle(page.broker.name, { a: { run() {} }, b: pb.waitFor({ timeout: 3_600_000 }) });
+    h.equal([await t.sync(), await page.states()], ["sent", ["running"]]);
+  }),
+);
