@@ -118,7 +118,7 @@ export function App({ broker, settings: { isReadOnly, hasHistory, conversation }
 function tabCount(view: Place["view"], { stats, queues }: Snapshot) {
   const pill = (count: number, tone: string, unit = "") => count > 0 && <> <span class={`count ${tone}`}>{number(count)}{unit}</span></>;
   switch (view) {
-    case "Sagas": return pill(sum(queues.map((queue) => (queue.isSaga ? queue.onHold : 0))), "bad", " stuck");
+    case "Sagas": return pill(sum(queues.map((queue) => queue.stuck)), "bad", " stuck");
     case "Queues": return pill(queues.filter((queue) => !queue.isReceiveEnabled).length, "bad", " off");
     case "Pending": {
       // `ready` includes the retrying messages, those on hold and those in the error queue.

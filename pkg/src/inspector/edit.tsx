@@ -15,12 +15,13 @@ interface EditProps {
   whole: { body?: unknown } | undefined;
 }
 
-function parsed(text: string): unknown {
+/** What a user has typed as JSON. `noun` names it in an error. */
+export function parsed(text: string, noun: string): unknown {
   let body: unknown;
   try {
     body = JSON.parse(text);
   } catch (cause) {
-    throw new Error(`The body is not valid JSON. ${(cause as Error).message}`);
+    throw new Error(`The ${noun} is not valid JSON. ${(cause as Error).message}`);
   }
   // JSON.parse rounds a long id and reports nothing.
   const withoutStrings = text.replace(/\\./g, "").replace(/"[^"]*"/g, "");
@@ -40,7 +41,7 @@ export function EditButton({ queue, messageId, messageTypeName, whole }: EditPro
     return <span class="note">{`Not editable as JSON: ${damage.path} ${damage.problem}.`}</span>;
 
   async function run(form: FormData): Promise<string> {
-    const isRetried = await broker.retryWith(queue, messageId, parsed(String(form.get("body"))));
+    const isRetried = await broker.retryWith(queue, messageId, parsed(String(form.get("body")), "body"));
     return isRetried ? "The message is ready again, with its new body." : "Nothing changed: it is no longer failed.";
   }
   const Fields = (): VNode => (

@@ -18,6 +18,8 @@ export class Holds {
   readonly #signal: AbortSignal;
   readonly #pacer: Pacer;
   readonly #ids = new Map<string, OnHold>();
+  /** By saga. A stuck run that waits for its deadline has no message on hold. */
+  readonly #stuck = new Map<string, number>();
   /** Queues that may have a hold that is not known yet. */
   readonly #suspected = new Set<string>();
   /** Queues that have changed since their last search began. */
@@ -58,10 +60,16 @@ export class Holds {
     return this.#ids.get(queue) ?? NONE;
   }
 
+  /** How many of a saga's runs are stuck. */
+  stuckIn(saga: string): number {
+    return this.#stuck.get(saga) ?? 0;
+  }
+
   async #update(notify: () => void): Promise<void> {
     for (const { name, isSaga } of await this.#broker.queues()) {
       const hasChanged = this.#changed.delete(name);
-      if (!this.#suspected.delete(name) && this.#ids.has(name) && !(hasChanged && this.in(name).size > 0)) continue;
+      const hasAny = this.in(name).size + this.stuckIn(name) > 0;
+      if (!this.#suspected.delete(name) && this.#ids.has(name) && !(hasChanged && hasAny)) continue;
       try {
         this.#ids.set(name, await (isSaga ? this.#searchSaga(name) : this.#search(name)));
         notify();
@@ -75,7 +83,9 @@ export class Holds {
   /** A search of a saga's queue would read the history of every ended run. */
   async #searchSaga(saga: string): Promise<OnHold> {
     const ids = new Map<string, boolean>();
-    for await (const { id } of this.#hook.runs(saga).list({ state: "stuck" })) {
+    const stuck = await this.#hook.runs(saga).list({ state: "stuck" }).toArray();
+    this.#stuck.set(saga, stuck.length);
+    for (const { id } of stuck) {
       if (this.#signal.aborted) break;
       const row = await this.#broker.pending(saga, { key: id }).first();
       if (row?.onHold) ids.set(row.messageId, false);

@@ -20,6 +20,8 @@ export interface Queue extends QueueInfo {
   oldestReady: Date | null;
   /** How many of its `ready` messages have failed and are on hold. */
   onHold: number;
+  /** How many runs are stuck, if it is a saga's. */
+  stuck: number;
 }
 
 export interface Snapshot {
@@ -41,6 +43,7 @@ export interface Sample {
 }
 
 export class Monitor {
+  readonly broker: Broker;
   readonly hook: BrokerHooks;
   readonly failures: Failures;
   readonly peers: Peers;
@@ -51,7 +54,6 @@ export class Monitor {
   closed: BrokerEvents["close"]["reason"] | undefined;
   lastCritical: (BrokerEvents["critical-error"] & { at: Date }) | undefined;
 
-  readonly #broker: Broker;
   readonly #notify: () => void;
   readonly #stop = new AbortController();
   /** Finding a queue's oldest message reads a body, so the answer is kept until the queue changes. */
@@ -59,7 +61,7 @@ export class Monitor {
 
   constructor(broker: Broker, notify: () => void) {
     const { signal } = this.#stop;
-    this.#broker = broker;
+    this.broker = broker;
     this.#notify = notify;
     this.hook = hooksOf(broker).broker as BrokerHooks;
     this.failures = new Failures(broker, this.hook, signal);
@@ -104,7 +106,7 @@ export class Monitor {
       // Asked directly, because a broker with memory storage is on no channel.
       const own = await this.hook.report();
       this.peers.add(own);
-      const stored = await this.#broker.queues();
+      const stored = await this.broker.queues();
       if (sum(stored.map(({ ready }) => ready)) <= FEW_MESSAGES) await this.holds.searched;
       const queues = await Promise.all(stored.map((queue) => this.#complete(queue)));
       this.snapshot = { stats: own.stats, queues, context: own.context, readAt: Date.now() };
@@ -122,12 +124,12 @@ export class Monitor {
       this.#oldest.delete(queue.name);
     } else if (!this.#oldest.has(queue.name)) {
       // One unreadable message must not blank every view. The Messages view reports it, and the next read tries again.
-      const first = this.#broker.select(queue.name, { status: 1 }).first().catch(() => void this.#oldest.delete(queue.name));
+      const first = this.broker.select(queue.name, { status: 1 }).first().catch(() => void this.#oldest.delete(queue.name));
       this.#oldest.set(queue.name, first.then((row) => (row && !(FAILED_HEADER in row.headers) ? row.messageEnqueueTime : undefined)));
     }
     const readers = this.peers.open().flatMap((report) => report.readers).filter(([name]) => name === queue.name);
     const onHold = Math.min(queue.ready, this.holds.in(queue.name).size);
-    return { ...queue, onHold, readers: sum(readers.map(([, count]) => count)), oldestReady: await this.#oldest.get(queue.name) ?? null };
+    return { ...queue, onHold, stuck: this.holds.stuckIn(queue.name), readers: sum(readers.map(([, count]) => count)), oldestReady: await this.#oldest.get(queue.name) ?? null };
   }
 
   #sample({ stats, queues, readAt }: Snapshot): void {

@@ -1,5 +1,5 @@
 // The runs of sagas, and what each waits for.
-import type { QueueInfo, Run, RunState } from "../broker/index.js";
+import type { QueueInfo, Run, RunEvent, RunState } from "../broker/index.js";
 import type { RunName } from "./context.js";
 import type { Tone } from "./controls.js";
 import { conversationsOf, type Side } from "./conversations.js";
@@ -30,74 +30,115 @@ export interface Call {
 export interface InspectedRun {
   saga: string;
   run: Run;
+  /** Undefined if only its end is left, which includes `onEnd`. */
   call: Call | undefined;
   isUnderWay: boolean;
   /** Why the last attempt at `call` has failed, or why this tab can't make one. */
   failure: string | undefined;
+  /** When the timeout of its wait passes, in epoch milliseconds. */
+  timesOutAt: number | undefined;
+  /** It has not ended, and its pivot is done. */
+  isPastPivot: boolean;
 }
 
 export const isSaga = (queues: readonly QueueInfo[], name: string | null): boolean =>
   queues.some((queue) => queue.isSaga && queue.name === name);
 
-/** A step that has an entry in the history is not run again. */
-function callOf({ step, history, endedAt }: Run): Call | undefined {
-  if (endedAt !== null || step === null) return undefined;
-  return { step, isUndo: history.some((event) => event.step === step) };
+/** The first entry of a run's history with one of these outcomes. */
+export const eventOf = ({ history }: Run, ...outcomes: RunEvent["outcome"][]): RunEvent | undefined =>
+  history.find(({ outcome }) => outcomes.includes(outcome));
+
+/** Such a step is not run again. */
+export const mayBeApplied = ({ history }: Run, step: string): boolean =>
+  history.some((event) => event.step === step && (event.outcome === "done" || event.outcome === "unanswered"));
+
+function callOf(run: Run): Call | undefined {
+  if (run.endedAt !== null || run.step === null || eventOf(run, "abandoned")) return undefined;
+  return { step: run.step, isUndo: mayBeApplied(run, run.step) };
 }
 
-function inspected(saga: string, run: Run, lane?: Side): InspectedRun {
-  const isUnderWay = run.endedAt === null && lane?.isGroupLocked === true;
+/** Whether a cancel or the deadline can still make it compensate. */
+export const canTurn = ({ run, call, isPastPivot }: InspectedRun): boolean =>
+  call !== undefined && !isPastPivot && !eventOf(run, "refused", "cancelled", "expired");
+
+/** The steps of the rows of a type that a run's `history` leaves out. Those rows have no body, so no codec is needed. */
+export async function stepsWith(
+  { broker }: Monitor,
+  { saga, id }: RunName,
+  messageType: "Waiting" | "Pivoted",
+): Promise<(string | undefined)[]> {
+  return (await broker.select(saga, { key: id, messageType }).toArray()).map(({ headers }) => headers["Step"]);
+}
+
+async function inspected(monitor: Monitor, saga: string, run: Run, lane?: Side): Promise<InspectedRun> {
+  const call = callOf(run);
+  const mayBePastPivot = call !== undefined && run.cause === null && eventOf(run, "done") !== undefined;
   // If this tab's release lacks the step, only `lastError` says so.
   const unrecorded = run.history.some(({ error }) => error === run.lastError) ? null : run.lastError;
-  return { saga, run, call: callOf(run), isUnderWay, failure: unrecorded ?? lane?.handling?.error };
+  return {
+    saga,
+    run,
+    call,
+    isUnderWay: run.endedAt === null && lane?.isGroupLocked === true,
+    failure: unrecorded ?? lane?.handling?.error,
+    timesOutAt: lane?.timers.find(([name]) => name === "TimedOut")?.[1],
+    isPastPivot: mayBePastPivot && (await stepsWith(monitor, { saga, id: run.id }, "Pivoted")).length > 0,
+  };
 }
 
-async function withLanes({ hook }: Monitor, saga: string, runs: Run[]): Promise<InspectedRun[]> {
+async function* withLanes(monitor: Monitor, saga: string, runs: Run[]): AsyncGenerator<InspectedRun> {
   const handles = runs.map((run) => run.conversationHandle);
-  const lanes = await conversationsOf(hook, handles);
-  return runs.map((run, index) => inspected(saga, run, lanes[index]?.sides[0]));
+  const lanes = await conversationsOf(monitor.hook, handles);
+  for (const [index, run] of runs.entries()) yield inspected(monitor, saga, run, lanes[index]?.sides[0]);
 }
 
 export async function findRun(monitor: Monitor, { saga, id }: RunName): Promise<InspectedRun | undefined> {
   const run = await monitor.hook.runs(saga).get(id);
-  return run && (await withLanes(monitor, saga, [run]))[0];
+  return run && (await withLanes(monitor, saga, [run]).next()).value;
 }
 
 /** Those that have not ended come first. The others follow, oldest first, and are read only as far as they are wanted. */
 export async function* listRuns(monitor: Monitor, sagas: string[], wanted?: RunState): AsyncGenerator<InspectedRun> {
   for (const state of UNENDED.filter((each) => wanted === undefined || each === wanted)) {
-    for (const saga of sagas)
-      yield* await withLanes(monitor, saga, await monitor.hook.runs(saga).list({ state }).toArray());
+    for (const saga of sagas) yield* withLanes(monitor, saga, await monitor.hook.runs(saga).list({ state }).toArray());
   }
   if (wanted !== undefined && UNENDED.includes(wanted)) return;
   for (const saga of sagas) {
-    for await (const run of monitor.hook.runs(saga).list({ state: wanted }))
-      if (run.endedAt !== null) yield inspected(saga, run);
+    for await (const run of monitor.hook.runs(saga).list({ state: wanted })) {
+      if (run.endedAt !== null) yield inspected(monitor, saga, run);
+      // Its `onEnd` is not done yet.
+      else if (run.state === "abandoned") yield* withLanes(monitor, saga, [run]);
+    }
   }
 }
 
-function causeOf({ cause, history }: Run): string {
-  const refusal = history.find(({ outcome }) => outcome === "refused");
-  if (cause === "refused") return `${quoted(refusal?.step ?? "")} was refused: ${sentence(refusal?.error ?? "")}`;
-  return cause === "cancelled" ? "it was cancelled." : "its deadline had passed.";
+function causeOf(run: Run): string {
+  if (run.cause === "cancelled") return "it was cancelled.";
+  const { step = null, error = null } = eventOf(run, run.cause ?? "refused") ?? {};
+  if (run.cause === "refused") return `${quoted(step ?? "")} was refused: ${sentence(error ?? "")}`;
+  return step === null ? "its deadline had passed." : `${quoted(step)} had no signal within its timeout.`;
 }
 
 /** A sentence that says what the run waits for, or how it has ended. */
-export function waitOfRun({ saga, run, call, isUnderWay, failure }: InspectedRun, monitor: Monitor): string {
+export function waitOfRun(found: InspectedRun, monitor: Monitor): string {
+  const { saga, run, call, isUnderWay, failure, timesOutAt } = found;
   if (run.state === "done") return "Every step is done.";
   if (run.state === "undone") return `It has compensated, because ${causeOf(run)}`;
-  if (run.state === "abandoned") return sentence(run.lastError ?? "");
+  if (run.endedAt !== null) return sentence(run.lastError ?? "");
   const what = call === undefined ? "its end" : `${call.isUndo ? "the undo of " : ""}${quoted(call.step)}`;
   const error = sentence(failure ?? "");
-  if (run.state === "stuck")
-    return `It waits for a person to retry or abandon it, because ${what} was refused: ${error}`;
+  if (run.state === "stuck") return `It is stuck at ${what}: ${error}`;
+  if (run.waitingFor !== null) {
+    const limit = timesOutAt === undefined ? "" : `, and times out at ${clockTime(timesOutAt)}`;
+    return `It waits for a signal to ${quoted(run.waitingFor)}${limit}.`;
+  }
   const lastError = failure === undefined ? "" : ` Last error: ${error}`;
   if (isUnderWay) return `It waits for an attempt at ${what}, which is under way.${lastError}`;
   if (monitor.snapshot?.queues.some(({ name, isActivationEnabled }) => name === saga && !isActivationEnabled))
     return `It waits for the saga, which is paused, to be resumed in Queues.${lastError}`;
   if (!monitor.peers.isActivated(saga))
     return `It waits for a tab or worker: no open one works on ${quoted(saga)}.${lastError}`;
-  if (run.state === "running" && run.retryAt !== null && run.deadline !== null && run.retryAt >= run.deadline)
+  if (canTurn(found) && run.retryAt !== null && run.deadline !== null && run.retryAt >= run.deadline)
     return `It waits for its deadline, which comes before the next retry of ${what}.${lastError}`;
   if (run.retryAt !== null) return `It waits for a retry of ${what} at ${clockTime(run.retryAt)}: ${error}`;
   return `It waits for a free reader to take ${what}.${lastError}`;

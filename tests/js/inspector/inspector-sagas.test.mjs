@@ -77,12 +77,81 @@ onPage("a run says what it waits for", async (page) => {
   await workOnTrips(page, ["flight"]);
   await page.evaluate(() => globalThis.broker.alterQueue("trip", { activation: "on" }));
   await ui.says(".wait", /release/);
+  await offers(ui, ".toolbar", ["Retry", "Cancel run", "Abandon", "Download"]);
   await page.evaluate(() => globalThis.trips.stop());
   await workOnTrips(page);
   await ui.says(".wait", /“hotel”.*\d\d:\d\d:\d\d.*Sold out/);
   await openRun(ui, "late");
   const unreached = ["flight", "hotel", "car", "payment"].map((step) => `${step}: Not reached`);
   await draws(ui, ["Started", "Deadline passed", ...unreached, "Ended"]);
+});
+
+onPage("a run that waits gets its signal, with a value or without, unless it has moved on", async (page) => {
+  await openShop(page);
+  await workOnTrips(page, ["flight", "confirm", "car"]);
+  await start(page, { valued: {}, empty: {}, gone: {} });
+  const confirmed = (id) => page.evaluate(async (id) => typeof (await globalThis.trips.result(id)).results.confirm, id);
+  const ui = await inspect(page);
+  await ui.view("Sagas");
+  await ui.says("[role=rowgroup]", /(“confirm”.*){3}/);
+  await ui.select("empty");
+  await ui.act("Send signal", /empty/);
+  assert.equal(await confirmed("empty"), "undefined");
+
+  await openRun(ui, "valued");
+  await draws(ui, ["Started", "flight: Done", "confirm: Awaiting signal", "car: Not reached"]);
+  await ui.act("Send signal", /valued/, async () => {
+    await ui.set("textarea", "{ tip");
+    await ui.click("dialog .primary");
+    await ui.says("dialog [role=alert]", /JSON/);
+    await ui.set("textarea", "200");
+  });
+  assert.equal(await confirmed("valued"), "number");
+  await draws(ui, ["Started", "flight: Done", "confirm: Signalled", "confirm: Done", "car: Done", "Ended"]);
+
+  await openRun(ui, "gone");
+  await ui.act("Send signal", /“confirm”/, () => page.evaluate(() => globalThis.trips.cancel("gone")));
+  const forward = ["Started", "flight: Done", "Cancelled", "confirm: No signal", "car: Not reached"];
+  await draws(ui, [...forward, "Undo flight: Undone", "Ended"]);
+});
+
+onPage("a timeout, a pivot and a failing onEnd are drawn, and no cancel is offered in vain", async (page) => {
+  await openShop(page);
+  await workOnTrips(page, ["flight", "hurry", "onEnd"]);
+  await start(page, { expired: { onEnd: "refuse" }, left: { flight: "fail", onEnd: "fail" } });
+  await page.evaluate(() => globalThis.trips.abandon("left"));
+  const ui = await inspect(page);
+  await ui.view("Sagas");
+  await ui.hasRows(["Run", "State"], ["expired|Stuck", "left|Abandoned"]);
+  await openRun(ui, "expired");
+  const expired = ["Started", "flight: Done", "hurry: Timed out", "hurry: Expired", "Undo flight: Undone"];
+  await draws(ui, [...expired, "End: Stuck"]);
+  await offers(ui, ".toolbar", ["Retry", "Abandon", "Download"]);
+
+  await page.evaluate(() => globalThis.trips.stop());
+  await workOnTrips(page, ["charge", "hurry", "confirm"]);
+  await start(page, { charged: {} });
+  await openRun(ui, "charged");
+  const charged = ["Started", "charge: Done", "hurry: Timed out"];
+  await draws(ui, [...charged, "hurry: Stuck", "confirm: Not reached"]);
+  await offers(ui, ".toolbar", ["Retry", "Abandon", "Download"]);
+  await page.evaluate(() => globalThis.trips.signal("charged", "confirm"));
+  await ui.act("Retry", /charged/);
+  await draws(ui, [...charged, "confirm: Signalled", "hurry: Timed out", "hurry: Stuck", "confirm: Not reached"]);
+});
+
+onPage("a stuck run is counted, also while its deadline is ahead", async (page) => {
+  await openShop(page);
+  await workOnTrips(page, ["flight", "hotel"]);
+  const ui = await inspect(page);
+  await page.evaluate(async () => {
+    await globalThis.trips.stop();
+    await globalThis.trips.start("old", {}, { deadline: Date.now() + 3_600_000 });
+  });
+  await workOnTrips(page, ["flight"]);
+  await ui.says("#tab-Sagas", /1/);
+  await page.evaluate(() => globalThis.trips.cancel("old"));
+  await ui.says("#tab-Sagas", /^\D*$/);
 });
 
 onPage("other views lead to a run instead of changing it, and texts stay texts", async (page) => {

@@ -28,22 +28,30 @@ const LOOKS: Record<Status, [tone: string, sign: keyof typeof SIGNS]> = {
   Refused: ["bad", "cross"],
   "No answer": ["warn", "dash"],
   Undone: ["warn", "back"],
+  Signalled: ["accent", "dot"],
+  "Timed out": ["warn", "dash"],
+  Expired: ["bad", "cross"],
   Cancelled: ["bad", "cross"],
   "Deadline passed": ["bad", "cross"],
   Abandoned: ["bad", "dot"],
   "Under way": ["accent", "dot"],
   Retrying: ["warn", "bars"],
   Waiting: ["", "bars"],
+  "Awaiting signal": ["accent", "bars"],
   Stuck: ["bad", "bars"],
   "Not reached": ["quiet", "none"],
   "No outcome": ["warn", "dash"],
+  "No signal": ["quiet", "dash"],
   "No undo": ["quiet", "dash"],
   "Not undone": ["quiet", "none"],
   Ended: ["", "dot"],
 };
+/** Without a step, these are about the run's end, which includes `onEnd`. */
+const IN_HAND: Status[] = ["Under way", "Retrying", "Waiting", "Stuck"];
 
 export function RunMark({ row, steps }: { row: RunRow; steps: string[] }): VNode {
-  const { step, isUndo, status } = row;
+  const { isUndo, status } = row;
+  const step = row.step ?? (IN_HAND.includes(status) ? "End" : null);
   const { from, to, mark } = row[POSITION];
   const [tone, sign] = LOOKS[status];
   const x = (position: number): number => MARGIN + position * Math.min(SPACING, MAX_SPAN / Math.max(1, steps.length));

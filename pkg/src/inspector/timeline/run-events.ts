@@ -1,6 +1,6 @@
 // The rows of a run's timeline: its history, the call in hand, and the steps and undos that have no entry in the history.
 import type { Run, RunEvent } from "../../broker/index.js";
-import type { InspectedRun } from "../runs.js";
+import { eventOf, type InspectedRun, mayBeApplied } from "../runs.js";
 
 export type Status =
   | "Started"
@@ -8,15 +8,20 @@ export type Status =
   | "Refused"
   | "No answer"
   | "Undone"
+  | "Signalled"
+  | "Timed out"
+  | "Expired"
   | "Cancelled"
   | "Deadline passed"
   | "Abandoned"
   | "Under way"
   | "Retrying"
   | "Waiting"
+  | "Awaiting signal"
   | "Stuck"
   | "Not reached"
   | "No outcome"
+  | "No signal"
   | "No undo"
   | "Not undone"
   | "Ended";
@@ -31,6 +36,8 @@ export interface Position {
   /** Where it is after this row. Undefined if its path does not leave it. */
   to: number | undefined;
   mark: number;
+  /** The row's place. That of an entry of the history stays the same, unless it is an undo. */
+  index: number;
 }
 
 interface Entry {
@@ -53,17 +60,19 @@ const STATUSES: Record<RunEvent["outcome"], Status> = {
   unanswered: "No answer",
   undone: "Undone",
   cancelled: "Cancelled",
-  signalled: "Done",
-  timedout: "No answer",
+  signalled: "Signalled",
+  timedout: "Timed out",
   expired: "Deadline passed",
   abandoned: "Abandoned",
 };
-/** The run's path passes these rows by. */
-const PASSED_BY: Status[] = ["Not reached", "No outcome", "No undo", "Not undone"];
+/** The run's path passes these rows by. A signal may come long before the run reaches its step. */
+const PASSED_BY: Status[] = ["Signalled", "Not reached", "No outcome", "No signal", "No undo", "Not undone"];
+/** Another row of the same step may follow these. A wait times out once more after each retry. */
+const INTERIM: Status[] = ["No answer", "Signalled", "Timed out"];
 
-/** It stays the same when the call in hand gets its outcome. A step can be unanswered and then refused. */
-export const keyOf = ({ step, isUndo, status }: Entry): string =>
-  JSON.stringify([step, isUndo, step === null || status === "No answer" ? status : ""]);
+/** It stays the same when the call in hand gets its outcome. */
+export const keyOf = ({ step, isUndo, status, [POSITION]: { index } }: RunRow): string =>
+  JSON.stringify(INTERIM.includes(status) ? index : [step, isUndo, step === null ? status : ""]);
 
 function entry(step: string | null, status: Status, rest?: Partial<Entry>): Entry {
   return { step, isUndo: false, status, time: null, error: null, ...rest };
@@ -71,26 +80,30 @@ function entry(step: string | null, status: Status, rest?: Partial<Entry>): Entr
 
 function recorded({ results }: Run, { outcome, step, at, error }: RunEvent): Entry {
   const result = outcome === "done" && step !== null && { result: results[step] };
-  return entry(step, STATUSES[outcome], { isUndo: outcome === "undone", time: at, error, ...result });
+  const status = outcome === "expired" && step !== null ? "Expired" : STATUSES[outcome];
+  return entry(step, status, { isUndo: outcome === "undone", time: at, error, ...result });
 }
 
-function inHand({ run, call, isUnderWay, failure }: InspectedRun, step: string): Entry {
+function inHand({ run, call, isUnderWay, failure }: InspectedRun, step: string | null): Entry {
   const rest = { isUndo: call?.isUndo === true, error: failure ?? null };
   if (run.state === "stuck") return entry(step, "Stuck", rest);
+  if (run.waitingFor !== null) return entry(step, "Awaiting signal", rest);
   if (isUnderWay) return entry(step, "Under way", rest);
   return entry(step, run.retryAt === null ? "Waiting" : "Retrying", { ...rest, time: run.retryAt });
 }
 
-function forward(inspected: InspectedRun): Entry[] {
+function forward(inspected: InspectedRun, awaited: unknown[]): Entry[] {
   const { run, call } = inspected;
   const events = run.history.filter(({ outcome }) => outcome !== "undone" && outcome !== "abandoned");
-  const untried = run.steps.filter((step) => !events.some((event) => event.step === step));
+  const outcomes = events.filter(({ outcome }) => outcome !== "signalled" && outcome !== "timedout");
+  const open = run.steps.filter((step) => !outcomes.some((event) => event.step === step));
   return [
     ...events.map((event) => recorded(run, event)),
-    ...untried.map((step) => {
+    ...open.map((step) => {
       if (step === call?.step && !call.isUndo) return inHand(inspected, step);
+      if (awaited.includes(step)) return entry(step, "No signal");
       // An abandon does not wait for the attempt that may be under way.
-      return entry(step, run.state === "abandoned" && step === run.step ? "No outcome" : "Not reached");
+      return entry(step, eventOf(run, "abandoned")?.step === step ? "No outcome" : "Not reached");
     }),
   ];
 }
@@ -98,27 +111,29 @@ function forward(inspected: InspectedRun): Entry[] {
 function backward(inspected: InspectedRun): Entry[] {
   const { run, call } = inspected;
   if (run.cause === null) return [];
-  const find = (step: string, outcome: RunEvent["outcome"]): RunEvent | undefined =>
-    run.history.find((event) => event.step === step && event.outcome === outcome);
-  const applied = run.steps.filter((step) => find(step, "done") ?? find(step, "unanswered"));
+  const applied = run.steps.filter((step) => mayBeApplied(run, step));
   const next = run.steps.indexOf(run.step ?? "");
   return applied.reverse().map((step) => {
-    const undone = find(step, "undone");
+    const undone = run.history.find((event) => event.step === step && event.outcome === "undone");
     if (undone !== undefined) return recorded(run, undone);
     if (step === call?.step && call.isUndo) return inHand(inspected, step);
     return entry(step, run.steps.indexOf(step) > next ? "No undo" : "Not undone", { isUndo: true });
   });
 }
 
-function end({ state, endedAt, lastError }: Run): Entry[] {
-  if (state === "abandoned") return [entry(null, "Abandoned", { time: endedAt, error: lastError })];
-  return endedAt === null ? [] : [entry(null, "Ended", { time: endedAt })];
+function end(inspected: InspectedRun): Entry[] {
+  const { run, call } = inspected;
+  const abandoned = eventOf(run, "abandoned");
+  const last = abandoned ? [entry(null, "Abandoned", { time: abandoned.at, error: abandoned.error })] : [];
+  if (run.endedAt === null) return call === undefined ? [...last, inHand(inspected, null)] : [];
+  return abandoned ? last : [entry(null, "Ended", { time: run.endedAt })];
 }
 
-export function rowsOf(inspected: InspectedRun): RunRow[] {
+/** `awaited` has the steps at which the run has begun to wait. */
+export function rowsOf(inspected: InspectedRun, awaited: unknown[]): RunRow[] {
   const { run } = inspected;
   const start = entry(null, "Started", { time: run.startedAt, input: run.input });
-  const entries = [start, ...forward(inspected), ...backward(inspected), ...end(run)];
+  const entries = [start, ...forward(inspected, awaited), ...backward(inspected), ...end(inspected)];
   const isOnPath = entries.map(({ status }) => !PASSED_BY.includes(status));
   const last = isOnPath.lastIndexOf(true);
   let current = 0;
@@ -127,6 +142,6 @@ export function rowsOf(inspected: InspectedRun): RunRow[] {
     const isBackAtStart = each.status === "Ended" && run.state === "undone";
     const mark = each.step === null ? (isBackAtStart ? 0 : current) : run.steps.indexOf(each.step) + 1;
     if (isOnPath[index]) current = mark;
-    return { ...each, [POSITION]: { from, to: index < last ? current : undefined, mark } };
+    return { ...each, [POSITION]: { from, to: index < last ? current : undefined, mark, index } };
   });
 }

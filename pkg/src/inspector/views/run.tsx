@@ -4,9 +4,10 @@ import type { Run } from "../../broker/index.js";
 import { type RunName, useInspection } from "../context.js";
 import { ActionButton, Badge } from "../controls.js";
 import { CopyButton } from "../details.js";
+import { parsed } from "../edit.js";
 import { clipped, clockTime, quoted } from "../format.js";
 import type { Column } from "../grid.js";
-import { findRun, type InspectedRun, RUN_STATES, toneOf, waitOfRun } from "../runs.js";
+import { canTurn, findRun, type InspectedRun, RUN_STATES, stepsWith, toneOf, waitOfRun } from "../runs.js";
 import { type LiveSource, Table } from "../table.js";
 import { TIME } from "../timeline/diagram.js";
 import { RUN_ROW_HEIGHT, RunMark } from "../timeline/run-diagram.js";
@@ -27,30 +28,59 @@ function columnsFor(steps: string[]): Column<RunRow>[] {
   ];
 }
 
-export function RunButtons({ saga, id, state, retryAt }: RunName & Pick<Run, "state" | "retryAt">): VNode {
+function SignalButton({ saga, id, step }: RunName & { step: string }): VNode {
+  const runs = useInspection().monitor.hook.runs(saga);
+  async function send(form: FormData): Promise<string> {
+    const text = String(form.get("value")).trim();
+    return (await runs.signal(id, step, text === "" ? undefined : parsed(text, "value")))
+      ? `Sent the signal to the run ${quoted(id)}.`
+      : `Nothing changed: the run no longer takes a signal to ${quoted(step)}.`;
+  }
+  return (
+    <ActionButton
+      label="Send signal"
+      question={`Send the signal to ${quoted(step)} of the run ${quoted(id)}?`}
+      consequence="The value becomes the step’s result, and the run goes on. Nothing checks that it is what the later steps expect. This can’t be undone."
+      fields={
+        <label>
+          Value, as JSON. Leave it empty for no value
+          <textarea autofocus name="value" rows={4} spellcheck={false} />
+        </label>
+      }
+      run={send}
+    />
+  );
+}
+
+export type Repairable = RunName & Pick<Run, "state" | "retryAt" | "waitingFor"> & { canCancel: boolean };
+
+export function RunButtons({ saga, id, state, retryAt, waitingFor, canCancel }: Repairable): VNode {
   const runs = useInspection().monitor.hook.runs(saga);
   const name = `the run ${quoted(id)}`;
-  const outcome = async (change: Promise<boolean>, verb: string): Promise<string> =>
-    (await change) ? `${verb} ${name}.` : "Nothing changed: the run has moved on meanwhile.";
+  const outcome = async (change: Promise<boolean>, verb: string, why = "has moved on meanwhile"): Promise<string> =>
+    (await change) ? `${verb} ${name}.` : `Nothing changed: the run ${why}.`;
   return (
     <>
+      {waitingFor !== null && <SignalButton key="signal" saga={saga} id={id} step={waitingFor} />}
       {(state === "stuck" || retryAt !== null) && (
         <ActionButton
           key="retry"
           label="Retry"
           question={`Retry ${name} now?`}
-          consequence="Its step or undo is tried again at once, with the same idempotency key."
+          consequence="Its step, undo or onEnd is tried again at once, with the same idempotency key. A wait that has timed out begins again."
           run={() => outcome(runs.retry(id), "Retried")}
         />
       )}
-      {state === "running" && (
+      {canCancel && (
         <ActionButton
           key="cancel"
           label="Cancel run"
           question={`Cancel ${name}?`}
           isDestructive
-          consequence="An attempt that is under way may finish. Then the run undoes its steps, last first. It can’t be resumed."
-          run={() => outcome(runs.cancel(id), "Cancelled")}
+          consequence="An attempt that is under way may finish. Then the run undoes its steps, last first, unless that attempt has completed its pivot. It can’t be resumed."
+          run={() =>
+            outcome(runs.cancel(id), "Cancelled", "compensates already, is past its pivot, has ended or is damaged")
+          }
         />
       )}
       {(state === "running" || state === "compensating" || state === "stuck") && (
@@ -60,7 +90,7 @@ export function RunButtons({ saga, id, state, retryAt }: RunName & Pick<Run, "st
           question={`Abandon ${name}?`}
           isDestructive
           consequence="It ends where it stands, and what its steps have done stays done. An attempt that is under way is aborted, but a server may still apply it. This can’t be undone."
-          run={() => outcome(runs.abandon(id), "Abandoned")}
+          run={() => outcome(runs.abandon(id), "Abandoned", "has ended, or only its onEnd is left")}
         />
       )}
     </>
@@ -76,7 +106,7 @@ export function RunTimeline({ saga, id }: RunName): VNode {
       async *rows(): AsyncGenerator<RunRow> {
         const current = await findRun(monitor, { saga, id });
         setFound(current);
-        if (current !== undefined) yield* rowsOf(current);
+        if (current !== undefined) yield* rowsOf(current, await stepsWith(monitor, { saga, id }, "Waiting"));
       },
       key: keyOf,
     }),
@@ -84,6 +114,7 @@ export function RunTimeline({ saga, id }: RunName): VNode {
   );
   const run = found?.run;
   const waitsFor = found && waitOfRun(found, monitor);
+  const canCancel = found !== undefined && canTurn(found);
 
   return (
     <>
@@ -100,8 +131,9 @@ export function RunTimeline({ saga, id }: RunName): VNode {
             <Badge tone={toneOf(run)}>{RUN_STATES[run.state][0]}</Badge> <span>{waitsFor}</span>
           </p>
         )}
-        {run?.state === "running" && run.deadline && (
-          <p class="note">It compensates unless it is done by {clockTime(run.deadline)}.</p>
+        {found?.isPastPivot && <p class="note">Its pivot is done, so it only goes forward, and can’t be cancelled.</p>}
+        {canCancel && run?.deadline && (
+          <p class="note">It compensates unless it is done, or past a pivot, by {clockTime(run.deadline)}.</p>
         )}
       </div>
       <Table
@@ -112,7 +144,7 @@ export function RunTimeline({ saga, id }: RunName): VNode {
         about={{ saga, id, state: run?.state, waitsFor, deadline: run?.deadline }}
         empty="This id has no run. An ended run is deleted when the saga’s “keep” is over."
       >
-        {run && <RunButtons saga={saga} id={id} state={run.state} retryAt={run.retryAt} />}
+        {run && <RunButtons {...run} saga={saga} canCancel={canCancel} />}
       </Table>
     </>
   );

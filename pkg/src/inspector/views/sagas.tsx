@@ -6,12 +6,12 @@ import { Badge, GoButton, named, useField, useSelect } from "../controls.js";
 import { age, clipped } from "../format.js";
 import type { Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
-import { findRun, type InspectedRun, listRuns, RUN_STATES, toneOf, waitOfRun } from "../runs.js";
+import { canTurn, findRun, type InspectedRun, listRuns, RUN_STATES, toneOf, waitOfRun } from "../runs.js";
 import { type LiveSource, Table } from "../table.js";
-import { RunButtons } from "./run.js";
+import { type Repairable, RunButtons } from "./run.js";
 
-type Row = RunName &
-  Pick<Run, "state" | "step" | "input" | "startedAt" | "retryAt" | "deadline" | "endedAt"> &
+type Row = Repairable &
+  Pick<Run, "step" | "input" | "startedAt" | "deadline" | "endedAt"> &
   ({ waitsFor: string } | { outcome: string });
 
 const STATE_CHOICES = Object.entries(RUN_STATES).map(([state, [name]]) => [state as RunState, name] as const);
@@ -46,11 +46,12 @@ const COLUMNS: Column<Row>[] = [
 ];
 
 function rowOf(found: InspectedRun, monitor: Monitor): Row {
-  const { id, state, input, startedAt, retryAt, deadline, endedAt } = found.run;
+  const { id, state, waitingFor, input, startedAt, retryAt, deadline, endedAt } = found.run;
   const text = waitOfRun(found, monitor);
   const said = endedAt === null ? { waitsFor: text } : { outcome: text };
   const step = found.call?.step ?? found.run.step;
-  return { saga: found.saga, id, state, ...said, step, input, startedAt, retryAt, deadline, endedAt };
+  const times = { startedAt, retryAt, deadline, endedAt };
+  return { saga: found.saga, id, state, ...said, step, waitingFor, canCancel: canTurn(found), input, ...times };
 }
 
 async function* withId(monitor: Monitor, sagas: string[], id: string, state?: RunState): AsyncGenerator<InspectedRun> {
@@ -89,7 +90,7 @@ export function Sagas(): VNode {
 
   const actions = (row: Row): VNode => (
     <>
-      <RunButtons saga={row.saga} id={row.id} state={row.state} retryAt={row.retryAt} />
+      <RunButtons {...row} />
       <GoButton {...placeOf(row)}>Show timeline</GoButton>
     </>
   );
