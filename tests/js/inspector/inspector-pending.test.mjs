@@ -349,3 +349,32 @@ onRelated("outcomes of every kind are listed as text, found by key and kept up t
   await ui.click("button", "Show outcomes");
   await ui.says(".empty", /^There are no outcomes\. Only a queue with keepOutcomes/);
 });
+
+onPage(
+  "a series shows its rule, is moved once, and ends although an occurrence has arrived meanwhile",
+  async (page) => {
+    await openShop(page);
+    await page.evaluate(async () => {
+      const rules = { pull: { every: 900_000 }, night: { at: "08:00", weekdays: [1, 2, 3, 4, 5] } };
+      for (const [key, repeat] of Object.entries(rules))
+        await globalThis.broker.enqueue("jobs", key, { key, repeat, delay: key === "pull" ? 600_000 : 700_000 });
+    });
+    const ui = await inspect(page);
+    await ui.view("Delayed");
+    await ui.hasRows(["Repeats"], ["Every 15 min", "08:00 on Mon–Fri"]);
+    await ui.select("night");
+    await ui.act("Reschedule once", /2101/, () => ui.set("[name=time]", "2101-02-03T04:05:06"));
+    await ui.view("Pending");
+    await ui.set("[aria-label=Queue]", "jobs");
+    await ui.says("[role=rowgroup]", /15 min.*08:00.*2101-02-03 04:05:06/);
+    await ui.select("pull");
+    await ui.act("End series", /series/, () =>
+      page.evaluate(async () => {
+        const { broker } = globalThis;
+        await broker.delayed.reschedule((await broker.delayed.select().first()).messageId, Date.now());
+        await broker.receive("jobs", { timeout: 10_000 });
+      }),
+    );
+    await ui.hasRows(["Key", "State"], ["night|Series"]);
+  },
+);

@@ -1,41 +1,67 @@
 import { useMemo } from "preact/hooks";
-import type { DelayedMessage } from "../../broker/index.js";
+import type { Broker, DelayedMessage, Repeat } from "../../broker/index.js";
 import { useInspection } from "../context.js";
 import { ActionButton, TimeField, timeOf } from "../controls.js";
 import { countdown, localTime } from "../format.js";
 import { BODY, type Column } from "../grid.js";
+import { EndSeriesButton, nextOccurrence, ruleText, seriesText } from "../series.js";
 import { Table, type LiveSource } from "../table.js";
 
-const TOO_LATE = "Nothing changed: the message had already been delivered or cancelled.";
+/** Only the message of a series has `repeat`. */
+type Row = DelayedMessage & { repeat?: Repeat };
 
-const COLUMNS: Column<DelayedMessage>[] = [
+const SERIES_HEADER = "PocketBroker.Series";
+const TOO_LATE = "Nothing changed: the message had already been delivered or cancelled.";
+const MOVES_ONE = "Only this occurrence moves, and the series goes on by its rule after it. It is left out if an earlier one is not done by then.";
+
+const COLUMNS: Column<Row>[] = [
   { title: "Due", width: 104, cell: (row) => countdown(row.time) },
   { title: "At", width: 164, kind: "extra", cell: (row) => localTime(row.time) },
+  { title: "Repeats", width: 150, kind: "minor", cell: (row) => (row.repeat ? ruleText(row.repeat) : "–") },
   { title: "Destination", width: 150, kind: "minor", cell: (row) => row.destination },
   BODY,
-  { title: "Retries", width: 76, kind: "number minor", cell: (row) => row.numberOfRetries },
+  { title: "Retries", width: 76, kind: "number extra", cell: (row) => row.numberOfRetries },
 ];
 
+const seriesKeyOf = ({ headers, properties }: DelayedMessage): string | undefined => (SERIES_HEADER in headers ? properties["key"] : undefined);
+
+/** The header's format is the engine's own, so the rule comes from `pending`. */
+async function* withRules(broker: Broker): AsyncGenerator<Row> {
+  for await (const row of broker.delayed.select()) {
+    const key = seriesKeyOf(row);
+    const repeat = key !== undefined && (await nextOccurrence(broker, row.destination, key))?.repeat;
+    yield repeat ? { ...row, repeat } : row;
+  }
+}
+
 export function Delayed() {
-  const { delayed } = useInspection().broker;
-  const source = useMemo<LiveSource<DelayedMessage>>(() => ({
-    rows: () => delayed.select(),
+  const { broker } = useInspection();
+  const { delayed } = broker;
+  const source = useMemo<LiveSource<Row>>(() => ({
+    rows: () => withRules(broker),
     count: () => delayed.count(),
-    key: (row) => row.messageId,
+    // A series stays selected from one occurrence to the next.
+    key: (row) => (row.repeat ? JSON.stringify([row.destination, seriesKeyOf(row)]) : row.messageId),
     isAffected: (change) => change.delayed,
   }), []);
 
-  function actions({ messageId, destination, time }: DelayedMessage) {
-    const move = async (to: Date) => (await delayed.reschedule(messageId, to) ? `Rescheduled the message to ${localTime(to)}.` : TOO_LATE);
+  function actions(row: Row) {
+    const { messageId, destination, time, repeat } = row;
+    const seriesKey = seriesKeyOf(row);
+    const [noun, ofSeries] = seriesKey === undefined ? ["message", ""] : ["occurrence", ` ${MOVES_ONE}`];
+    const move = async (to: Date) => (await delayed.reschedule(messageId, to) ? `Rescheduled the ${noun} to ${localTime(to)}.` : TOO_LATE);
     return (
       <>
-        <ActionButton label="Deliver now" question="Deliver this message now?" run={() => move(new Date())}
-          consequence={`It goes to “${destination}” at once, instead of at ${localTime(time)}.`} />
-        <ActionButton label="Reschedule" question="Reschedule this message?" run={(form) => move(timeOf(form))}
-          consequence="A time in the past delivers it at once." fields={<TimeField label="Deliver at (local time)" initial={time} />} />
-        <ActionButton label="Cancel message" question="Cancel this message?" isDestructive
-          consequence={`It is deleted and will never reach “${destination}”.`}
-          run={async () => (await delayed.cancel(messageId) ? "Cancelled the message." : TOO_LATE)} />
+        <ActionButton label="Deliver now" question={`Deliver this ${noun} now?`} run={() => move(new Date())}
+          consequence={`It goes to “${destination}” at once, instead of at ${localTime(time)}.${ofSeries}`} />
+        <ActionButton label={seriesKey === undefined ? "Reschedule" : "Reschedule once"} question={`Reschedule this ${noun}?`} run={(form) => move(timeOf(form))}
+          consequence={`A time in the past delivers it at once.${ofSeries}`} fields={<TimeField label="Deliver at (local time)" initial={time} />} />
+        {seriesKey === undefined ? (
+          <ActionButton label="Cancel message" question="Cancel this message?" isDestructive
+            consequence={`It is deleted and will never reach “${destination}”.`}
+            run={async () => (await delayed.cancel(messageId) ? "Cancelled the message." : TOO_LATE)} />
+        ) : <EndSeriesButton queue={destination} seriesKey={seriesKey} />}
+        {repeat && <span class="note">{seriesText(repeat, time)}</span>}
       </>
     );
   }

@@ -11,6 +11,7 @@ import { BODY, KEY, type Column } from "../grid.js";
 import { Running } from "../progress.js";
 import { returnable, useCanReturn } from "../returnable.js";
 import { isSaga } from "../runs.js";
+import { EndSeriesButton, seriesText } from "../series.js";
 import { Table, type LiveSource } from "../table.js";
 
 const STATES: Record<PendingMessage["state"], [name: string, tone: Tone]> = {
@@ -44,21 +45,23 @@ const COLUMNS: Column<PendingMessage>[] = [
   { ...BODY, width: 140 },
 ];
 
+/** Undefined unless the row is the next occurrence of a series. */
+const seriesOf = ({ state, repeat, dueAt }: PendingMessage): string | undefined =>
+  state === "delayed" && repeat !== null && dueAt !== null ? seriesText(repeat, dueAt) : undefined;
+
 function badge(row: PendingMessage): VNode {
   const { key, messageId, state, running, blockedBy, lastError } = row;
   if (running) return <Running row={row} name={key === null ? shortId(messageId) : quoted(key)} />;
   if (row.onHold) return <Badge tone="bad">On hold</Badge>;
+  if (seriesOf(row)) return <Badge tone="quiet">Series</Badge>;
   if (state === "ready" && blockedBy !== null) return <Badge tone="quiet">Blocked</Badge>;
   if (state === "ready" && lastError !== null) return <Badge tone="warn">Waiting</Badge>;
   return <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge>;
 }
 
-function reason(
-  { key, blockedBy, lastError }: PendingMessage,
-  _: string,
-  other: (id: string) => PendingMessage | undefined,
-): string {
-  if (blockedBy === null) return lastError ?? "–";
+function reason(row: PendingMessage, _: string, other: (id: string) => PendingMessage | undefined): string {
+  const { key, blockedBy, lastError } = row;
+  if (blockedBy === null) return lastError ?? seriesOf(row) ?? "–";
   const itsKey = other(blockedBy)?.key ?? key;
   const name = itsKey === null || itsKey === key ? shortId(blockedBy) : quoted(itsKey);
   return `Waits for ${name}${lastError === null ? "" : `. ${lastError}`}`;
@@ -72,6 +75,7 @@ const isEnqueued = (row: PendingMessage): boolean => row.conversationHandle === 
 
 /** Undefined if `cancel` would leave it. Of a dialog it takes only a timer, an end or an Error whose handler has failed. */
 function effectOfCancel(row: PendingMessage): string | undefined {
+  if (row.repeat !== null) return `Only this occurrence is deleted, and its series goes on. ${CANCELS}`;
   if (isEnqueued(row)) return `It is deleted. ${CANCELS}`;
   if (!isSystemType(row.messageTypeName) || !(row.onHold || row.state === "retrying")) return undefined;
   return row.messageTypeName === SystemMessage.DialogTimer
@@ -111,7 +115,8 @@ function PendingButtons({ queue, row, whole }: ButtonsProps): VNode {
   const { broker } = useInspection();
   const { messageId, messageTypeName, conversationHandle: conversation } = row;
   const canReturn = useCanReturn(row);
-  const cancelling = effectOfCancel(row);
+  const series = seriesOf(row);
+  const cancelling = series === undefined ? effectOfCancel(row) : undefined;
   return (
     <>
       {canReturn && canRetry(row) && (
@@ -136,6 +141,8 @@ function PendingButtons({ queue, row, whole }: ButtonsProps): VNode {
           consequence={cancelling}
         />
       )}
+      {series && row.key !== null && <EndSeriesButton key="end" queue={queue} seriesKey={row.key} />}
+      {series && <span class="note">{series}</span>}
       {conversation !== null && (
         <GoButton key="timeline" view="Conversations" timeline={{ conversation }} selected={messageId}>
           Show timeline
@@ -190,7 +197,7 @@ export function Pending(): VNode {
     verb: "Cancel",
     isDestructive: true,
     applies: isEnqueued,
-    consequence: `They are deleted. Messages of dialogs are not among them. ${CANCELS}`,
+    consequence: `They are deleted. Messages of dialogs are left out. A series ends if its next occurrence is among them. ${CANCELS}`,
     run: cancelAll,
   };
 
@@ -206,7 +213,7 @@ export function Pending(): VNode {
         hasRuns ? <RunLink saga={queue} id={row.key} /> : <PendingButtons queue={queue} row={row} whole={whole} />
       }
       bulk={hasRuns ? [bulkRetry] : [bulkRetry, bulkCancel]}
-      empty={`“${queue}” has no pending messages${chosen}.`}
+      empty={`“${queue}” has no pending messages${chosen}.${hasRuns ? " A run that waits for a signal has none, and is listed in Sagas." : ""}`}
     >
       {keyField}
       {queueSelect}
