@@ -1,6 +1,6 @@
 // @ts-check
 // The package, for the demo pages that need the engine from the start.
-export { openBroker, deleteBroker, isBrokerError, MessageStatus, saga, SystemMessage, UnrecoverableError, watch } from "../pkg/dist/index.js";
+export { openBroker, deleteBroker, isBrokerError, MessageStatus, saga, SystemMessage, UnrecoverableError, waitFor, watch } from "../pkg/dist/index.js";
 export { httpTransport, replay, toStoredRequest } from "../pkg/dist/http.js";
 export { testClock } from "../pkg/dist/testing.js";
 
@@ -14,6 +14,7 @@ export { testClock } from "../pkg/dist/testing.js";
 /** @typedef {import("../pkg/dist/index.js").Activation} Activation */
 /** @typedef {import("../pkg/dist/index.js").DelayedMessage} DelayedMessage */
 /** @typedef {import("../pkg/dist/index.js").DelayedMessageStore} DelayedMessageStore */
+/** @typedef {import("../pkg/dist/index.js").Repeat} Repeat */
 /** @typedef {import("../pkg/dist/index.js").BrokerStats} BrokerStats */
 /** @typedef {import("../pkg/dist/index.js").TransmissionRow} TransmissionRow */
 /** @typedef {import("../pkg/dist/index.js").PendingMessage<import("../pkg/dist/http.js").StoredRequest>} PendingPhoto */

@@ -1,6 +1,6 @@
 // @ts-check
 // The saga of trip.html. Every tab defines it, and `trips.start(id, { destination })` books a trip.
-import { saga } from "./broker.js";
+import { saga, waitFor, watch } from "./broker.js";
 import { flight, hotel, payment } from "./trip-suppliers.js";
 
 /** @typedef {{ destination: string }} Trip */
@@ -21,6 +21,9 @@ export function openTrips(broker) {
         run: (trip, step) => hotel.book(trip, step),
         undo: (trip, step) => hotel.cancel(trip, step.runKey, step),
       },
+      // `trips.signal(id, "confirm")` ends the wait, in any tab. Without that, the trip is undone after two minutes.
+      confirm: waitFor({ timeout: 120_000 }),
+      // It does not read the result of `confirm`, which the trips of an earlier release lack.
       payment: {
         run: (trip, step) => payment.book(trip, step),
         undo: (trip, step) => payment.cancel(trip, step.runKey, step),
@@ -28,3 +31,11 @@ export function openTrips(broker) {
     },
   });
 }
+
+/**
+ * The trips whose price the visitor has to confirm, live in every tab.
+ * @param {import("./broker.js").Broker} broker
+ * @param {Awaited<ReturnType<typeof openTrips>>} trips
+ */
+export const watchUnconfirmed = (broker, trips) =>
+  watch(broker, (views) => trips.list({ waitingFor: "confirm" }, views).toArray());

@@ -33,8 +33,8 @@ async function travel(milliseconds, signal) {
   signal.throwIfAborted();
 }
 
-/** @param {Supplier} supplier @param {string} title */
-function simulate(supplier, title) {
+/** @param {Supplier} supplier @param {string} title @param {number} rate in euros for each letter of the destination */
+function simulate(supplier, title, rate) {
   /**
    * A request takes effect half way, so a tab that closes after that loses only the answer.
    * @param {Rule} rule @param {Trip} trip @param {string} key @param {Step} step
@@ -56,12 +56,15 @@ function simulate(supplier, title) {
 
   return {
     /** @param {Trip} trip @param {Step} step */
-    book: (trip, step) => send(book, trip, step.idempotencyKey, step),
+    async book(trip, step) {
+      await send(book, trip, step.idempotencyKey, step);
+      return { euros: rate * trip.destination.length };
+    },
     /** @param {Trip} trip @param {string} key of the booking @param {Step} step */
     cancel: (trip, key, step) => send(cancel, trip, key, step),
   };
 }
 
-export const flight = simulate("flight", "The airline");
-export const hotel = simulate("hotel", "The hotel");
-export const payment = simulate("payment", "The bank");
+export const flight = simulate("flight", "The airline", 31);
+export const hotel = simulate("hotel", "The hotel", 47);
+export const payment = simulate("payment", "The bank", 0);

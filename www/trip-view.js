@@ -1,17 +1,18 @@
 // @ts-check
-// Shows the runs, and the suppliers' switches and ledger. What a visitor has typed is put in as text.
+// Shows the runs, their prompts, and the suppliers' switches and ledger. What a visitor has typed is put in as text.
 import { byId, cell, el, fillTable, keyed, noteMore, setText } from "./dom.js";
 import { log } from "./view-log.js";
 import { counted, remaining, shortId } from "./words.js";
 
-/** @typedef {import("../pkg/dist/index.js").Run<import("./trip-saga.js").Trip, {}>} Run */
+/** @typedef {{ euros: number }} Booking */
+/** @typedef {import("../pkg/dist/index.js").Run<import("./trip-saga.js").Trip, { flight: Booking, hotel: Booking }>} Run */
 /** @typedef {import("./trip-records.js").Entry} Entry */
 
 const ENDED_RUNS = 10;
 const ENTRIES = 50;
 
 /** @type {Record<string, string>} */
-const STEPS = { flight: "Flight", hotel: "Hotel", payment: "Payment" };
+const STEPS = { flight: "Flight", hotel: "Hotel", confirm: "Price", payment: "Payment" };
 const OUTCOMES = {
   booked: "booked",
   refused: "booking refused",
@@ -41,8 +42,17 @@ function bookingStep({ endedAt, step, history }) {
   return endedAt === null && !history.some((event) => event.step === step) ? step : null;
 }
 
+/** The step that waits books nothing, so it has no undo either. @param {Run} run */
+function confirmState({ waitingFor, results, cause, state }) {
+  if (waitingFor !== null) return "asking";
+  if (Object.hasOwn(results, "confirm")) return "confirmed";
+  if (cause === "expired") return "expired";
+  return state === "running" ? "waiting" : "skipped";
+}
+
 /** @param {Run} run @param {string} step */
 function stepState(run, step) {
+  if (step === "confirm") return confirmState(run);
   const booking = bookingStep(run);
   if (step === booking) return "booking";
   if (step === run.step && booking === null) {
@@ -62,9 +72,15 @@ function status(run) {
   if (run.state === "abandoned") return "What was booked stays booked.";
   if (run.state === "stuck") return `${run.lastError} Waits for Retry or Abandon.`;
   if (untilRetry(run) > 0) return `${run.lastError} Next attempt ${remaining(untilRetry(run))}.`;
+  if (run.state === "running" && run.step === "confirm") return "Waits for you to confirm the price.";
   if (run.state === "running") return `Waits for the ${run.step} to be confirmed.`;
   const refusal = run.history.find((event) => event.outcome === "refused");
-  const cause = run.cause === "cancelled" ? "You cancelled the trip." : refusal?.error;
+  const causes = {
+    cancelled: "You cancelled the trip.",
+    expired: "The price was not confirmed in time.",
+    refused: refusal?.error,
+  };
+  const cause = run.cause && causes[run.cause];
   if (run.state === "undone") return `${cause} Nothing stays booked.`;
   const booking = bookingStep(run);
   if (booking !== null) return `${cause} Waits for the answer about the ${booking}.`;
@@ -120,6 +136,28 @@ export function showRuns(runs) {
   keyed(byId("runs"), shown, { key: (run) => run.id, create: createRun, update: updateRun, rest: byId("trips") });
   byId("no-runs").hidden = runs.length > 0;
   setText(byId("runs-more"), omitted.size > 0 ? `Not shown: ${counted(omitted.size, "trip")} that ended earlier.` : "");
+}
+
+/** @param {Run} run */
+function createPrompt(run) {
+  const { flight, hotel } = run.results;
+  const name = nameOf(run);
+  const price = `${name} costs €${(flight?.euros ?? 0) + (hotel?.euros ?? 0)}.`;
+  log(`${price} Confirm or decline it.`, { kind: "note" });
+  /** @param {string} action @param {string} label @param {string} look */
+  const button = (action, label, look) =>
+    el("button", { type: "button", class: look, "data-action": action, "aria-label": `${label}: ${name}` }, label);
+  return el(
+    "li",
+    { class: "tray" },
+    el("p", {}, el("strong", {}, price), " Unless you confirm within two minutes of the offer, the trip is undone."),
+    el("p", { class: "actions" }, button("confirm", "Confirm", "primary"), button("cancel", "Decline", "")),
+  );
+}
+
+/** @param {Run[]} runs those that wait for the visitor */
+export function showPrompts(runs) {
+  keyed(byId("prompts"), runs, { key: (run) => run.id, create: createPrompt, update() {}, rest: byId("trips") });
 }
 
 /** @param {Entry & { number: number }} entry */

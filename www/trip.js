@@ -2,10 +2,11 @@
 // Opens the saga of the trips, and wires the controls.
 import { deleteBroker, openBroker } from "./broker.js";
 import { byId, setText } from "./dom.js";
+import { afterClick } from "./input.js";
 import { keepLooking } from "./live.js";
 import { changeRecords, onRecordsChanged, readRecords, resetRecords } from "./trip-records.js";
-import { openTrips } from "./trip-saga.js";
-import { showRecords, showRuns, tripName } from "./trip-view.js";
+import { openTrips, watchUnconfirmed } from "./trip-saga.js";
+import { showPrompts, showRecords, showRuns, tripName } from "./trip-view.js";
 import { log, logRefusal } from "./view-log.js";
 import { reason } from "./words.js";
 
@@ -39,14 +40,15 @@ function wireBooking(trips) {
 
 /** @param {Trips} trips */
 function wireRuns(trips) {
-  byId("runs").addEventListener("click", async (event) => {
+  byId("trips").addEventListener("click", async (event) => {
     const button = /** @type {Element} */ (event.target).closest("button");
     const id = button?.closest("li")?.dataset.key;
     if (!button || !id || button.getAttribute("aria-disabled") === "true") return;
-    const action = /** @type {"cancel" | "retry" | "abandon"} */ (button.dataset.action);
+    const action = /** @type {"confirm" | "cancel" | "retry" | "abandon"} */ (button.dataset.action);
     const what = button.getAttribute("aria-label") ?? action;
     try {
-      if (!(await trips[action](id))) log(`${what}: too late, the trip has moved on.`, { kind: "note" });
+      const isInTime = await (action === "confirm" ? trips.signal(id, "confirm") : trips[action](id));
+      if (!isInTime) log(`${what}: too late, the trip has moved on.`, { kind: "note" });
     } catch (error) {
       logRefusal(what, error);
     }
@@ -125,6 +127,10 @@ try {
   wireBooking(trips);
   wireRuns(trips);
   wireSwitches();
+  watchUnconfirmed(broker, trips).subscribe(async (runs) => {
+    await afterClick();
+    showPrompts(runs ?? []);
+  });
   await follow(broker, trips);
   setText(byId("state"), "");
   byId("panels").inert = false;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { violations } from "../support/axe.mjs";
 import { resize } from "../support/browsers.mjs";
-import { driver, inspect, inspectorTests, openSaga, openShop, VIEWS } from "../support/inspector.mjs";
+import { driver, inspect, inspectorTests, openSaga, openShop, VIEWS, workOnTrips } from "../support/inspector.mjs";
 import { pageTests, press, sticksOut, until } from "../support/on-page.mjs";
 import { orderServer } from "../support/orders.mjs";
 import { flip, listsUnsent, order } from "./form-driver.mjs";
@@ -131,6 +131,25 @@ for (const path of ["index.html", "tabs.html", "later.html", "orders.html", "tri
     }
   });
 }
+
+onPage("a run that waits, in the inspector and in trip.html, 360 pixels wide", async (page) => {
+  await resize(page, 360, 800);
+  await openShop(page);
+  await workOnTrips(page, ["confirm"]);
+  await page.evaluate(() => globalThis.trips.start("waiting", {}));
+  const ui = await inspect(page);
+  await ui.view("Sagas");
+  await ui.click("[role=row] .link", "waiting");
+  await ui.ask("Send signal");
+  await audit(page, "the signal's dialog");
+
+  await visit(page, "trip.html");
+  await page.select("#pace", "200");
+  await press(page, "button[type=submit]");
+  await until(page, () => document.querySelector("#prompts li") !== null);
+  await audit(page, "the prompt");
+  assert.deepEqual(await sticksOut(page), []);
+});
 
 onPage("at 1280 × 800 the first screen shows the rows of both queues", async (page) => {
   await resize(page, 1280, 800);

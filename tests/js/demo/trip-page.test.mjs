@@ -27,6 +27,13 @@ const ledger = (page) =>
   );
 const showsLedger = (page, entries) => shows(() => ledger(page), entries, "the ledger");
 const button = (action) => `#runs [data-action="${action}"][aria-disabled="false"]`;
+const CONFIRM = '#prompts [data-action="confirm"]';
+const showsPrompts = (page, count) => shows(() => page.$$eval("#prompts > li", (all) => all.length), count);
+
+async function confirm(page) {
+  await showsPrompts(page, 1);
+  await press(page, CONFIRM);
+}
 
 async function set(page, switches) {
   for (const [id, value] of Object.entries(switches)) {
@@ -51,15 +58,48 @@ onPage("a trip whose tab closes before an answer goes on, and is booked once", a
   await Promise.all([page.close(), other.reload()]);
   await opened(other);
   await set(other, { pace: FAST });
+  await confirm(other);
   await showsRuns(other, ["done"]);
   await showsLedger(other, ["flight booked", "flight repeated", "hotel booked", "payment booked"]);
+});
+
+onPage("every tab asks for the price, also after a reload, and declining undoes the trip", async (page, open) => {
+  await set(page, { pace: FAST });
+  await book(page);
+  const other = await open();
+  await showsPrompts(other, 1);
+  await other.reload();
+  await opened(other);
+  await showsPrompts(other, 1);
+  await showsPrompts(page, 1);
+  await press(other, '#prompts [data-action="cancel"]');
+  await showsPrompts(page, 0);
+  await showsLedger(other, ["flight booked", "hotel booked", "hotel cancelled", "flight cancelled"]);
+  assert.ok(await other.$("#trips:focus"), "the focus stays in the panel");
+});
+
+onPage("a trip from before the price had to be confirmed is booked without a prompt", async (page) => {
+  await set(page, { pace: FAST });
+  await page.evaluate(async () => {
+    const { openBroker, saga } = await import("./broker.js");
+    const step = { run() {}, undo() {} };
+    const old = await saga(await openBroker("pocket-broker-trip"), "trips", {
+      steps: { flight: step, hotel: step, payment: step },
+    });
+    await old.stop();
+    await old.start("old", { destination: "Oslo" });
+  });
+  await showsRuns(page, ["done"]);
+  await showsLedger(page, ["flight booked", "hotel booked", "payment booked"]);
 });
 
 onPage("a refusal undoes the trip last first, and a refused cancellation waits for Retry", async (page) => {
   await set(page, { pace: FAST, hotel: "refuses-cancellations", payment: "refuses-bookings" });
   await book(page, MARKUP);
+  await showsMarkupAsText(page, "#prompts");
+  await confirm(page);
   await showsRuns(page, ["stuck"]);
-  await showsSteps(page, ["booked", "stuck", "refused"]);
+  await showsSteps(page, ["booked", "stuck", "confirmed", "refused"]);
   assert.equal(await page.$(button("cancel")), null);
   await showsMarkupAsText(page, "#runs", "#ledger", "#log");
   await resize(page, 360, 700);
@@ -79,7 +119,7 @@ onPage("a trip that is cancelled while a supplier is offline voids the request w
   await book(page);
   await until(page, (selector) => document.querySelector(selector) !== null, button("retry"));
   await press(page, button("cancel"));
-  await showsSteps(page, ["booked", "undoing", "skipped"]);
+  await showsSteps(page, ["booked", "undoing", "skipped", "skipped"]);
   await set(page, { hotel: "works" });
   await startClock();
   await showsRuns(page, ["undone"]);
@@ -115,6 +155,7 @@ onPage("an abandoned trip stays where it is, and the others go on", async (page)
   await press(page, button("abandon"));
   await showsRuns(page, ["abandoned", "running"]);
   await set(page, { flight: "works" });
+  await confirm(page);
   await showsRuns(page, ["abandoned", "done"]);
 });
 
