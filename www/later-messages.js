@@ -10,6 +10,10 @@ import { chooseStore, forgetElsewhere, ownStore, usesStore } from "./later-store
 export const DATABASE = "pocket-broker-later";
 /** A queue to put messages into; it can be dropped. */
 export const REMINDERS = "reminders";
+/** The queue of the series, and its key. It retains what has arrived, for every tab to show. */
+export const SERIES = { queue: "series", key: "stretch" };
+/** A jump of the test clock handles every occurrence on its way, so they are far apart. @type {Record<string, { repeat: import("./broker.js").Repeat, delay?: number }>} */
+const RULES = { often: { repeat: { every: 3_600_000 }, delay: 5_000 }, weekdays: { repeat: { at: "08:00", weekdays: [1, 2, 3, 4, 5] } } };
 /** The two ends of the conversation. */
 export const DESK = { service: "Desk", queue: "desk" };
 export const OFFICE = { service: "Office", queue: "office" };
@@ -40,6 +44,9 @@ export async function openLater(clock, isElsewhere) {
   const broker = await openBroker(DATABASE, { ...(clock && { clock }), delayedDelivery: { ...SETTINGS, ...elsewhere } });
   const queues = await broker.queues();
   if (!queues.some(({ name }) => name === DESK.queue)) await broker.define({ ...CONVERSING, queues: { ...CONVERSING.queues, ...QUEUE.queues } });
+  await broker.define({ queues: { [SERIES.queue]: { retention: true } } });
+  // An occurrence is left out while an earlier one is unread.
+  broker.activate(SERIES.queue, () => {});
   return broker;
 }
 
@@ -54,6 +61,9 @@ export async function forgetEverything(broker) {
 /** Whether it was scheduled while the custom store was in use. @param {import("./broker.js").DelayedMessage} message */
 export const isForStore = ({ headers }) => headers.Store === "custom";
 
+/** The broker does not tell which messages still have to reach the custom store, so the page marks them. */
+const storeMark = () => usesStore() && { headers: { Store: "custom" } };
+
 /**
  * Stores a message that is to be delivered later.
  * @param {Broker} broker
@@ -62,12 +72,16 @@ export const isForStore = ({ headers }) => headers.Store === "custom";
  * @param {{ delay: number } | { deliverAt: Date }} time
  */
 export async function schedule(broker, destination, text, time) {
-  // The broker does not tell which messages still have to reach the custom store, so the page marks them.
-  const options = { ...time, ...(usesStore() && { headers: { Store: "custom" } }) };
+  const options = { ...time, ...storeMark() };
   if (destination === REMINDERS) return broker.enqueue(REMINDERS, text, options);
   const conversation = await broker.beginDialog({ from: DESK.service, to: OFFICE.service, reuse: "notes" });
   return conversation.send("DEFAULT", text, options);
 }
+
+/** A key has one series, however many tabs start it. Another rule replaces it. @param {Broker} broker @param {string} rule */
+export const startSeries = (broker, rule) => broker.enqueue(SERIES.queue, "Stretch your legs", { key: SERIES.key, ...RULES[rule], ...storeMark() });
+/** Resolves with 0 if there was none. @param {Broker} broker */
+export const stopSeries = (broker) => broker.cancel(SERIES.queue, { key: SERIES.key });
 
 /** Takes what has arrived, all of it. @param {Broker} broker @param {readonly string[]} queues */
 export async function takeArrived(broker, queues) {

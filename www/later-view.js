@@ -1,8 +1,8 @@
 // @ts-check
 // Reads what waits, what has arrived and what failed, and shows it. Whatever a message says is put in as text.
-import { isBrokerError } from "./broker.js";
+import { isBrokerError, MessageStatus } from "./broker.js";
 import { byId, cell, el, fillLongTable, READ_LIMIT, ROWS, setText } from "./dom.js";
-import { CONVERSATION, DESK, isForStore, OFFICE, REMINDERS } from "./later-messages.js";
+import { CONVERSATION, DESK, isForStore, OFFICE, REMINDERS, SERIES } from "./later-messages.js";
 import { usesStore } from "./later-store.js";
 import { keepLooking } from "./live.js";
 import { log } from "./view-log.js";
@@ -31,25 +31,37 @@ async function rowsOf(broker, queue) {
   }
 }
 
+/** The next occurrence, and the last ones that have arrived. @param {Broker} broker */
+async function readSeries(broker) {
+  const handled = { status: MessageStatus.RetainedReceived };
+  const [next, last, count] = await Promise.all([
+    broker.pending(SERIES.queue, { key: SERIES.key, state: "delayed" }).first(),
+    broker.select(SERIES.queue, { ...handled, reverse: true, limit: 3 }).toArray(),
+    broker.count(SERIES.queue, handled),
+  ]);
+  return { next, last, count };
+}
+
 /** @param {Broker} broker */
 async function read(broker) {
-  const [queues, waiting, count, reminders, office, failed] = await Promise.all([
+  const [queues, waiting, count, reminders, office, failed, series] = await Promise.all([
     broker.queues(),
     broker.delayed.select({ limit: ROWS }).toArray(),
     broker.delayed.count(),
     rowsOf(broker, REMINDERS),
     rowsOf(broker, OFFICE.queue),
     broker.failed({ limit: READ_LIMIT }).toArray(),
+    readSeries(broker),
   ]);
   // After the rows: a breaker is armed before the failure shows in a row, and no commit would make the page look again.
   const stats = await broker.stats();
   const arrived = [...reminders, ...office].sort((one, other) => other.messageEnqueueTime.getTime() - one.messageEnqueueTime.getTime() || other.queuingOrder - one.queuingOrder);
-  return { queues, waiting, count, arrived, failed, stats };
+  return { queues, waiting, count, arrived, failed, series, stats };
 }
 /** @typedef {Awaited<ReturnType<typeof read>>} Found */
 
 /** A destination in words: everything that is no queue of the page is the conversation. @param {string} destination */
-const placeOf = (destination) => destination === REMINDERS ? REMINDERS : CONVERSATION;
+const placeOf = (destination) => destination === REMINDERS || destination === SERIES.queue ? destination : CONVERSATION;
 
 /** The ids of what had arrived at the last look. @type {Set<string> | undefined} */
 let seen;
@@ -65,9 +77,23 @@ function logDeliveries(arrived, now) {
   seen = new Set(arrived.map(({ messageId }) => messageId));
 }
 
+/** @param {import("./broker.js").Repeat} repeat one of the page's two rules */
+const ruleText = ({ every, at }) => every === undefined ? `${at} on Mon–Fri` : `Every ${every / 3_600_000} h`;
+
+/** @param {Found["series"]} series @param {number} now */
+function showSeries({ next, last, count }, now) {
+  setText(byId("series"), next?.repeat && next.dueAt ? `${ruleText(next.repeat)}. Next: ${moment(next.dueAt, now)}.` : "No series is waiting.");
+  const times = last.flatMap(({ scheduledFor }) => scheduledFor ? moment(scheduledFor, now) : []);
+  const arrivals = byId("occurrences");
+  arrivals.dataset.count = String(count);
+  setText(arrivals, count === 0 ? "Its handler has had no occurrence." : `Its handler has had ${counted(count, "occurrence")}. Latest: ${times.join(" · ")}.`);
+}
+
 /** @param {Found} found @param {number} now */
-function show({ queues, waiting, count, arrived, failed, stats }, now) {
-  fillLongTable("waiting", waiting, { key: ({ messageId }) => messageId, create: createWaiting, update: (row, message) => updateWaiting(row, message, stats.breakers, now), total: count, rest: byId("waiting-title") });
+function show({ queues, waiting, count, arrived, failed, series, stats }, now) {
+  showSeries(series, now);
+  // The series keeps its row, and so the focus, from one occurrence to the next.
+  fillLongTable("waiting", waiting, { key: ({ messageId, destination }) => destination === SERIES.queue ? destination : messageId, create: createWaiting, update: (row, message) => updateWaiting(row, message, stats.breakers, now), total: count, rest: byId("waiting-title") });
   fillLongTable("arrived", arrived, { key: (row) => row.messageId, create: (row) => createArrived(row, now), update: () => {}, rest: byId("arrived-title") });
   fillLongTable("failed", failed, { key: ({ messageId }) => messageId, create: createFailed, update: () => {}, rest: byId("failed-title") });
   logDeliveries(arrived, now);
@@ -112,12 +138,14 @@ const named = (what, destination) => cell("t-name", what, " ", el("span", { clas
 const buttons = (what, actions) => actions.map(([action, label, spoken = label]) => el("button", { type: "button", class: "small", "data-action": action, "aria-label": `${spoken}: ${what}` }, label));
 
 /** @param {DelayedMessage} message */
-function createWaiting({ messageId, destination, body }) {
+function createWaiting({ destination, body }) {
   const what = String(body);
-  return el("tr", { role: "row", class: "fresh", "data-what": what, "data-message": messageId },
+  const isSeries = destination === SERIES.queue;
+  const once = isSeries ? ", this occurrence only" : "";
+  return el("tr", { role: "row", class: "fresh", "data-what": what, ...(isSeries && { "data-series": "true" }) },
     named(what, destination),
     cell("t-next", el("strong", { class: "countdown" }), " ", el("time"), " ", el("span", { class: "t-tried" }), " ", el("span", { class: "t-why" })),
-    cell("t-do", ...buttons(what, [["now", "Now", "Deliver now"], ["minute", "+1 min", "+1 min later"], ["hour", "+1 h", "+1 h later"], ["cancel", "Cancel"]])));
+    cell("t-do", ...buttons(what, [["now", "Now", `Deliver now${once}`], ["minute", "+1 min", `+1 min later${once}`], ["hour", "+1 h", `+1 h later${once}`], ["cancel", isSeries ? "End series" : "Cancel"]])));
 }
 
 /** What keeps a message from being delivered on time, if anything. @param {DelayedMessage} message @param {Found["stats"]["breakers"]} breakers @param {number} now */
@@ -129,8 +157,9 @@ function obstacle(message, { store, fetch }, now) {
 
 /** @param {HTMLElement} row @param {DelayedMessage} message @param {Found["stats"]["breakers"]} breakers @param {number} now */
 function updateWaiting(row, message, breakers, now) {
-  const { time, numberOfRetries } = message;
-  setText(row.querySelector(".t-why"), obstacle(message, breakers, now));
+  const { messageId, time, numberOfRetries } = message;
+  setText(row.querySelector(".t-why"), obstacle(message, breakers, now) || (row.dataset.series ? "Only this occurrence can be moved." : ""));
+  row.dataset.message = messageId;
   row.dataset.time = String(time.getTime());
   countdown(row, now);
   const instant = /** @type {HTMLTimeElement} */ (row.querySelector("time"));

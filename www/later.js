@@ -21,6 +21,7 @@ const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
 /** @type {Record<string, { ms: number, name: string }>} */
 const JUMPS = { minute: { ms: MINUTE, name: "a minute" }, hour: { ms: HOUR, name: "an hour" }, day: { ms: 24 * HOUR, name: "a day" } };
+const ENDED = "The series has ended: no more occurrences follow.";
 
 /** What is open now: while the clock is switched, the next one. @type {Promise<Open>} */
 let current;
@@ -76,11 +77,11 @@ function wireSchedule() {
       const { delayed } = open.broker;
       const tooLate = `${what} is not waiting any more, so nothing has changed.`;
       if (action === "cancel") {
-        logResult(await delayed.cancel(messageId), `${what} is cancelled: it will not be delivered.`, tooLate);
+        logResult(await delayed.cancel(messageId), row.dataset.series ? ENDED : `${what} is cancelled: it will not be delivered.`, tooLate);
         return;
       }
       const at = action === "now" ? nowOf(open) : Math.max(Number(row.dataset.time), nowOf(open)) + (JUMPS[action]?.ms ?? 0);
-      logResult(await delayed.reschedule(messageId, at), `${what} is rescheduled to ${moment(new Date(at), nowOf(open))}.`, tooLate);
+      logResult(await delayed.reschedule(messageId, at), `${row.dataset.series ? "The next occurrence of " : ""}${what} is rescheduled to ${moment(new Date(at), nowOf(open))}.`, tooLate);
     });
   });
   onPress("take", "Receive all", async ({ broker }) => {
@@ -88,6 +89,17 @@ function wireSchedule() {
     const count = await later.takeArrived(broker, queues);
     logResult(count, `${counted(count, "message")} received.`, "There is no message to receive.");
   });
+}
+
+function wireSeries() {
+  byId("series-form").addEventListener("submit", (event) => {
+    event.preventDefault();
+    void act("Start the series", async ({ broker }) => {
+      await later.startSeries(broker, valueOf("rule"));
+      log("The series is stored. Wait for it, or move the clock.");
+    });
+  });
+  onPress("stop-series", "Stop the series", async ({ broker }) => logResult(await later.stopSeries(broker), ENDED, "There is no series to stop."));
 }
 
 /** The button that was pressed in a table, and its row. @param {Event} event */
@@ -247,6 +259,7 @@ async function start() {
     showParts(usesStore());
     mendParts();
     wireSchedule();
+    wireSeries();
     wireClock();
     wireStore();
     wireBreaking();

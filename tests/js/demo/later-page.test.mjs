@@ -107,6 +107,19 @@ onPage("the log of each tab reports each delivery once, and none from before it 
   await reports(page, ["Jam"]);
 });
 
+onPage("a series arrives again and again until it is stopped", async (page) => {
+  const showsArrivals = (count) => shows(() => page.$eval("#occurrences", ({ dataset }) => Number(dataset.count)), count, "arrivals");
+  await ownClock(page);
+  await press(page, "#series-form [type=submit]");
+  await until(page, () => /\d\d:\d\d/.test(document.getElementById("series").textContent));
+  await jump(page, "minute");
+  await showsArrivals(1);
+  await press(page, '#waiting [data-action="now"]');
+  await showsArrivals(2);
+  await press(page, "#stop-series");
+  await showsNames(page, "waiting", []);
+});
+
 onPage("the log reports what an earlier visit left due", async (page) => {
   await ownClock(page); // it stands still, so this visit delivers nothing
   await schedule(page, "Tea", IN_SECONDS, "conversation");
