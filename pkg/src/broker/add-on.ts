@@ -1,6 +1,7 @@
 // All that offline HTTP, the inspector and NATS may import from the broker, apart from its public API in index.ts.
 // `Hooks` is their interface to a running broker. The rest is copied into each bundle that uses it, and must have no state.
 export type { ArchiveRow } from "./body/messages.js";
+export { repeatOf } from "./body/series.js";
 export { checked } from "./checked.js";
 export { BATCHING, checkAcrossKeys, policy } from "./features/activation-settings.js";
 export * from "./hooks/attempts.js";

@@ -28,7 +28,7 @@ export function ruleText(repeat: Repeat): string {
 export const seriesText = (repeat: Repeat, next: Date): string => `${ruleText(repeat)}. Next at ${clockTime(next)}.`;
 
 /** The delayed message of a key's series. */
-export async function nextOccurrence(broker: Broker, queue: string, key: string): Promise<PendingMessage | undefined> {
+async function nextOccurrence(broker: Broker, queue: string, key: string): Promise<PendingMessage | undefined> {
   for await (const row of broker.pending(queue, { key, state: "delayed" })) if (row.repeat !== null) return row;
   return undefined;
 }

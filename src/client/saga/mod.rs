@@ -103,7 +103,8 @@ impl<I> Saga<I> {
     }
 
     /// Ends a run where it stands, and undoes nothing more. The future of an attempt that is under way is dropped, in any
-    /// tab. It also gives up an `on_end` that keeps failing. Returns false if the run has ended or is unknown.
+    /// tab. Returns false if the run has ended or is unknown. It also gives up an `on_end` that has failed, but that of an
+    /// abandoned run only once it is stuck.
     pub async fn abandon(&self, id: impl Display) -> Result<bool> {
         self.change(None, id, RunAction::Abandon).await
     }

@@ -306,7 +306,10 @@ export interface SagaRuns<Input = unknown, Results = Record<string, unknown>, Wa
   cancel(id: Key): Promise<boolean>;
   /** Ends a run's wait for its next attempt, or tries a stuck call again. During an attempt, it ends the wait that follows that. Otherwise resolves with false. */
   retry(id: Key): Promise<boolean>;
-  /** Ends a run where it stands, and aborts the attempt that is under way. It also gives up an `onEnd` that keeps failing. Resolves with false if it has ended or is unknown. */
+  /**
+   * Ends a run where it stands, and aborts the attempt that is under way. Resolves with false if it has ended or is unknown.
+   * It also gives up an `onEnd` that has failed, but that of an abandoned run only once it is stuck.
+   */
   abandon(id: Key): Promise<boolean>;
 }
 

@@ -1,52 +1,45 @@
 import { useMemo } from "preact/hooks";
-import type { Broker, DelayedMessage, Repeat } from "../../broker/index.js";
+import { repeatOf } from "../../broker/add-on.js";
+import type { DelayedMessage } from "../../broker/index.js";
 import { useInspection } from "../context.js";
 import { ActionButton, TimeField, timeOf } from "../controls.js";
 import { countdown, localTime } from "../format.js";
 import { BODY, type Column } from "../grid.js";
-import { EndSeriesButton, nextOccurrence, ruleText, seriesText } from "../series.js";
+import { EndSeriesButton, ruleText, seriesText } from "../series.js";
 import { Table, type LiveSource } from "../table.js";
 
-/** Only the message of a series has `repeat`. */
-type Row = DelayedMessage & { repeat?: Repeat };
-
-const SERIES_HEADER = "PocketBroker.Series";
 const TOO_LATE = "Nothing changed: the message had already been delivered or cancelled.";
 const MOVES_ONE = "Only this occurrence moves, and the series goes on by its rule after it. It is left out if an earlier one is not done by then.";
 
-const COLUMNS: Column<Row>[] = [
+function ruleOf({ headers }: DelayedMessage): string {
+  const repeat = repeatOf(headers);
+  return repeat === null ? "–" : ruleText(repeat);
+}
+
+const COLUMNS: Column<DelayedMessage>[] = [
   { title: "Due", width: 104, cell: (row) => countdown(row.time) },
   { title: "At", width: 164, kind: "extra", cell: (row) => localTime(row.time) },
-  { title: "Repeats", width: 150, kind: "minor", cell: (row) => (row.repeat ? ruleText(row.repeat) : "–") },
+  { title: "Repeats", width: 150, kind: "minor", cell: ruleOf },
   { title: "Destination", width: 150, kind: "minor", cell: (row) => row.destination },
   BODY,
   { title: "Retries", width: 76, kind: "number extra", cell: (row) => row.numberOfRetries },
 ];
 
-const seriesKeyOf = ({ headers, properties }: DelayedMessage): string | undefined => (SERIES_HEADER in headers ? properties["key"] : undefined);
-
-/** The header's format is the engine's own, so the rule comes from `pending`. */
-async function* withRules(broker: Broker): AsyncGenerator<Row> {
-  for await (const row of broker.delayed.select()) {
-    const key = seriesKeyOf(row);
-    const repeat = key !== undefined && (await nextOccurrence(broker, row.destination, key))?.repeat;
-    yield repeat ? { ...row, repeat } : row;
-  }
-}
+const seriesKeyOf = ({ headers, properties }: DelayedMessage): string | undefined => (repeatOf(headers) ? properties["key"] : undefined);
 
 export function Delayed() {
-  const { broker } = useInspection();
-  const { delayed } = broker;
-  const source = useMemo<LiveSource<Row>>(() => ({
-    rows: () => withRules(broker),
+  const { delayed } = useInspection().broker;
+  const source = useMemo<LiveSource<DelayedMessage>>(() => ({
+    rows: () => delayed.select(),
     count: () => delayed.count(),
     // A series stays selected from one occurrence to the next.
-    key: (row) => (row.repeat ? JSON.stringify([row.destination, seriesKeyOf(row)]) : row.messageId),
+    key: (row) => (repeatOf(row.headers) ? JSON.stringify([row.destination, seriesKeyOf(row)]) : row.messageId),
     isAffected: (change) => change.delayed,
   }), []);
 
-  function actions(row: Row) {
-    const { messageId, destination, time, repeat } = row;
+  function actions(row: DelayedMessage) {
+    const { messageId, destination, time } = row;
+    const repeat = repeatOf(row.headers);
     const seriesKey = seriesKeyOf(row);
     const [noun, ofSeries] = seriesKey === undefined ? ["message", ""] : ["occurrence", ` ${MOVES_ONE}`];
     const move = async (to: Date) => (await delayed.reschedule(messageId, to) ? `Rescheduled the ${noun} to ${localTime(to)}.` : TOO_LATE);
