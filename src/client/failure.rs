@@ -200,7 +200,7 @@ impl fmt::Display for MessageFailure {
         }
         let consequence = match next {
             AfterFailure::RetryNow | AfterFailure::RetryAt(_) => "and is tried again",
-            AfterFailure::Hold if step.is_some() => "so the run is stuck until you call `retry` or `abandon`",
+            AfterFailure::Hold if step.is_some() => "so the run is stuck, and you can `retry` or `abandon` it",
             AfterFailure::Hold => "and holds up the later ones until you call `retry_failed` or `discard_failed`",
             AfterFailure::ErrorQueue => "and has moved to the error queue",
         };

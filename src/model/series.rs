@@ -8,7 +8,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use serde::Deserialize;
 
-use crate::base::{BLUR, Clock, Error, Instant, Part, Result, Value};
+use crate::base::{BLUR, Clock, Error, Instant, Means, Part, Result, Value};
 use crate::model::message::header_object;
 use crate::model::record::float;
 
@@ -44,9 +44,9 @@ impl Repeat {
             (None, _, None) => refuse("needs `at`, a time of day, or `every`, a duration"),
             (None, Some(_), Some(_)) => refuse("has `weekdays` with `every`. They work only with `at`"),
             (None, None, Some(every)) if (SHORTEST..=LONGEST).contains(&every) => Ok(Rule::Every(every.ceil())),
-            (None, None, Some(every)) => {
-                let problem = format!("is {every} ms, which is not a duration from a second to a hundred years");
-                Err(Error::invalid_argument("repeat.every", &problem))
+            (None, None, Some(_)) => {
+                let problem = "is not a duration from a second to a hundred years";
+                Err(Error::invalid_argument("repeat.every", problem).by(Means::Duration))
             }
             (Some(at), weekdays, None) => {
                 let Some(second) = second_of_day(at) else {

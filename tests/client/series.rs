@@ -72,6 +72,64 @@ async fn the_same_rule_keeps_the_next_time_and_another_replaces_it(shop: Shop) -
 }
 
 #[apply(mount)]
+async fn replace_starts_the_series_over(shop: Shop) -> Result<()> {
+    for order in [1, 2] {
+        shop.clock.advance(10 * MINUTE).await;
+        shop.orders.enqueue(&order).key("series").replace().repeat(Repeat::every(HOUR)).await?;
+    }
+    assert_eq!(shop.upcoming().await, [(2, 80)]);
+    Ok(())
+}
+
+/// Closes the app with a series at 02:00, and opens it later with this rule. Returns the occurrences that then arrive.
+#[cfg(not(target_arch = "wasm32"))]
+async fn reopened(after: Duration, repeat: Repeat, time_to_live: Duration) -> Result<Vec<u32>> {
+    let storage = pocket_broker::testing::MemoryStorage::new();
+    let mut shop = Shop::open().await;
+    for (wait, repeat) in [(Duration::ZERO, Repeat::at("02:00")), (after, repeat)] {
+        shop.client.close().await;
+        shop.clock.advance(wait).await;
+        shop.client = Client::builder("shop").storage(&storage).clock(&shop.clock).open().await?;
+        shop.orders = shop.client.queue("orders").await?;
+        shop.orders.enqueue(&1).key("series").time_to_live(time_to_live).repeat(repeat).await?;
+    }
+    let _worker = shop.work(Duration::ZERO);
+    Ok(shop.handled_after(60).await)
+}
+
+#[cfg(not(target_arch = "wasm32"))]
+#[test]
+fn after_a_closed_app_one_occurrence_arrives_unless_all_have_expired() -> Result<()> {
+    pocket_broker::testing::block_on(async {
+        let daily = || Repeat::at("02:00");
+        assert_eq!(reopened(80 * HOUR, daily(), Duration::MAX).await?, [2 * 60]);
+        assert_eq!(reopened(8 * HOUR, daily().weekdays(1..=5), Duration::MAX).await?, [2 * 60]);
+        assert!(reopened(8 * HOUR, daily(), HOUR).await?.is_empty());
+        assert_eq!(reopened(50 * HOUR + MINUTE, daily(), HOUR).await?, [50 * 60]);
+        Ok(())
+    })
+}
+
+#[cfg(not(target_arch = "wasm32"))]
+#[test]
+fn a_release_without_the_custom_store_begins_the_series_anew() -> Result<()> {
+    pocket_broker::testing::block_on(async {
+        let storage = pocket_broker::testing::MemoryStorage::new();
+        let mut shop = Shop::open().await;
+        let builder = || Client::builder("shop").storage(&storage).clock(&shop.clock);
+        for builder in [builder().delayed_store(ListStore::default()), builder()] {
+            shop.client.close().await;
+            shop.client = builder.open().await?;
+            shop.orders = shop.client.queue("orders").await?;
+            shop.repeat(1, Repeat::every(HOUR)).await?;
+        }
+        let _worker = shop.work(Duration::ZERO);
+        assert_eq!(shop.handled_after(7_200).await, [60, 120]);
+        Ok(())
+    })
+}
+
+#[apply(mount)]
 async fn a_delay_names_the_first_occurrence_of_a_new_series_only(shop: Shop) -> Result<()> {
     let _worker = shop.work(Duration::ZERO);
     for _ in 0..2 {

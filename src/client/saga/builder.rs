@@ -128,10 +128,10 @@ impl<I, Last, S: 'static> SagaBuilder<I, Last, S> {
 
     /// Sets the function that is called for each run that ends, in any state. It is retried like a step, and what it does
     /// on `step.tx` commits once. A run is done or undone only after it, and [`Saga::result`] waits for it.
-    /// If it gives up, the run is stuck.
-    pub fn on_end(
+    /// If it gives up, the run is stuck. What it returns in `Ok` is ignored, and its failures name the step "onEnd".
+    pub fn on_end<T: Serialize>(
         mut self,
-        on_end: impl AsyncFn(Run<I>, &StepContext<S>) -> Result<(), HandlerError> + 'static,
+        on_end: impl AsyncFn(Run<I>, &StepContext<S>) -> Result<T, HandlerError> + 'static,
     ) -> SagaBuilder<I, Run<I>, S>
     where
         I: DeserializeOwned + 'static,
@@ -140,7 +140,7 @@ impl<I, Last, S: 'static> SagaBuilder<I, Last, S> {
         self.driver.on_end = Some(Box::new(move |task, context| {
             let on_end = Rc::clone(&on_end);
             let run = Run::read(&task.run);
-            Ok(async move { on_end(run, &context).await.map(|()| Ok(Body::none())) }.boxed_local())
+            Ok(async move { on_end(run, &context).await.map(|_| Ok(Body::none())) }.boxed_local())
         }));
         self.retyped()
     }
@@ -168,10 +168,11 @@ impl<I, Last, S: 'static> SagaBuilder<I, Last, S> {
         let plan = Plan { steps, has_on_end: driver.on_end.is_some(), deadline: None, keep };
         Scope::new(&connection, None).call(DefineSaga { name: Rc::clone(&name), plan: plan.clone() }).await?;
 
+        let checks = driver.steps.iter().map(|step| step.check_result).collect();
         let settings = saga::settings(Rc::clone(&name), plan.clone(), max_readers);
         let worker = Worker::start(&connection, settings, f64::INFINITY, driver.into_handler());
         worker.clone().detach();
-        Ok(Saga { connection, name, plan: Rc::new(plan), worker, input: PhantomData })
+        Ok(Saga { connection, name, plan: Rc::new(plan), checks, worker, input: PhantomData })
     }
 }
 

@@ -67,7 +67,7 @@ pub struct StepContext<S = ()> {
     pub state: Rc<S>,
     pub(super) results: Results,
     step: Rc<str>,
-    /// The error for the first result that was asked for and is missing.
+    /// The error for the first result that was asked for and is missing or unreadable.
     pub(super) missed: Rc<OnceCell<String>>,
 }
 
@@ -88,19 +88,24 @@ impl<S> StepContext<S> {
     /// What an earlier step has returned.
     ///
     /// # Errors
-    /// `InvalidState` if that step is not done, as in a run that was started before a release added it. If this step then
-    /// fails, the run is stuck, because no retry would help. To allow for such runs, handle the error.
+    /// `InvalidState` if that step is not done, as in a run that was started before a release added it;
+    /// `ValidationFailed` if its result is no `R`. If this step then fails, the run is stuck, because no retry would help.
+    /// To allow for older runs, handle the error.
     pub fn result<R: DeserializeOwned>(&self, step: StepName<R>) -> Result<R> {
         let name = step.as_str();
-        if let Some(result) = self.results.get(name)? {
-            return Ok(result);
-        }
-        let text = format!(
-            "The step \"{}\" needs the result of \"{name}\", which this run has not done. Check the order of the steps, or allow for runs of an earlier release.",
-            self.step
-        );
-        self.missed.get_or_init(|| text.clone());
-        Err(ClientError::new(ErrorCode::InvalidState, text))
+        let error = match self.results.get(name) {
+            Ok(Some(result)) => return Ok(result),
+            Ok(None) => {
+                let text = format!(
+                    "The step \"{}\" needs the result of \"{name}\", which this run has not done. Check the order of the steps, or allow for runs of an earlier release.",
+                    self.step
+                );
+                ClientError::new(ErrorCode::InvalidState, text)
+            }
+            Err(error) => error,
+        };
+        self.missed.get_or_init(|| error.to_string());
+        Err(error)
     }
 }
 

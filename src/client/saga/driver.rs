@@ -21,6 +21,9 @@ type Attempt = LocalBoxFuture<'static, Result<Result<Body>, HandlerError>>;
 /// A step, an undo or `on_end` without its types. It fails if the arguments can't be deserialized.
 pub(super) type Function<S> = Box<dyn Fn(&Task, StepContext<S>) -> Result<Attempt>>;
 
+/// Fails if the result with this name does not have its step's type.
+pub(super) type CheckResult = fn(&Results, &str) -> Result<()>;
+
 pub(super) struct Step<S> {
     pub(super) planned: PlannedStep,
     /// That of a wait gives its `otherwise`.
@@ -28,8 +31,7 @@ pub(super) struct Step<S> {
     pub(super) undo: Option<Function<S>>,
     /// Of each attempt, in milliseconds.
     pub(super) timeout: Option<f64>,
-    /// Fails if the result with this name does not have the step's type.
-    pub(super) check_result: fn(&Results, &str) -> Result<()>,
+    pub(super) check_result: CheckResult,
 }
 
 /// The functions of a saga, and the state that they share.

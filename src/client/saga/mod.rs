@@ -19,6 +19,8 @@ use std::time::SystemTime;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::driver::CheckResult;
+use self::run::Results;
 use super::body::encode;
 use super::connection::Connection;
 use super::error::Result;
@@ -61,6 +63,8 @@ pub struct Saga<I> {
     connection: Rc<Connection>,
     name: Rc<str>,
     plan: Rc<Plan>,
+    /// One for each step of the plan.
+    checks: Rc<[CheckResult]>,
     worker: Worker,
     input: PhantomData<fn(I) -> I>,
 }
@@ -85,13 +89,14 @@ impl<I> Saga<I> {
     ///
     /// # Errors
     /// `ConversationNotFound` if the id has no run; `InvalidArgument` if the run has no such step that waits;
-    /// `QuotaExceeded`; `NotCloneable` if the value can't be serialized.
+    /// `ValidationFailed` if the step waits for another type; `QuotaExceeded`; `NotCloneable` if the value can't be serialized.
     pub async fn signal<T: Serialize>(&self, id: impl Display, step: StepName<T>, value: &T) -> Result<bool> {
-        self.change(None, id, RunAction::Signal(step.as_str().into(), encode(value)?)).await
+        self.change(None, id, self.signal_of(step, value)?).await
     }
 
     /// Makes a run compensate, after the attempt that is under way, which is dropped 30 seconds later. Returns false if the
-    /// run compensates already, is past its pivot, has ended or is unknown.
+    /// run compensates already, is past its pivot, has ended or is unknown. If an attempt at the pivot has had no answer
+    /// yet, this returns true, and the run still goes on if the pivot succeeds.
     pub async fn cancel(&self, id: impl Display) -> Result<bool> {
         self.change(None, id, RunAction::Cancel).await
     }
@@ -113,6 +118,18 @@ impl<I> Saga<I> {
     /// The other calls keep working.
     pub async fn stop(&self) {
         self.worker.clone().stop().await;
+    }
+
+    /// A `StepName` may have any type, and a value of another would use up the step's one signal.
+    fn signal_of<T: Serialize>(&self, step: StepName<T>, value: &T) -> Result<RunAction> {
+        let name = step.as_str();
+        let value = encode(value)?;
+        for (planned, check) in self.plan.steps.iter().zip(&*self.checks) {
+            if planned.is_wait && *planned.name == *name {
+                check(&Results::one(name, value.clone()), name)?;
+            }
+        }
+        Ok(RunAction::Signal(name.into(), value))
     }
 
     async fn change(&self, tx: Option<&Transaction>, id: impl Display, action: RunAction) -> Result<bool> {
@@ -193,7 +210,7 @@ impl Transaction {
         step: StepName<T>,
         value: &T,
     ) -> Result<bool> {
-        saga.change(Some(self), id, RunAction::Signal(step.as_str().into(), encode(value)?)).await
+        saga.change(Some(self), id, saga.signal_of(step, value)?).await
     }
 }
 
@@ -203,6 +220,7 @@ impl<I> Clone for Saga<I> {
             connection: Rc::clone(&self.connection),
             name: Rc::clone(&self.name),
             plan: Rc::clone(&self.plan),
+            checks: Rc::clone(&self.checks),
             worker: self.worker.clone(),
             input: PhantomData,
         }

@@ -158,6 +158,10 @@ impl RunEvent {
 pub(super) struct Results(Vec<(Rc<str>, Body)>);
 
 impl Results {
+    pub(super) fn one(step: &str, result: Body) -> Self {
+        Self(vec![(step.into(), result)])
+    }
+
     pub(super) fn of(run: &SagaRun) -> Self {
         let done = run.history.events.iter().filter(|event| event.kind == EventKind::Done);
         Self(done.filter_map(|event| Some((event.step.clone()?, event.body.clone()))).collect())

@@ -63,7 +63,7 @@ impl Upcoming {
         };
         // The custom store may have the old message, and must remove that first.
         let handoff = handoff.map(Handoff::moved);
-        let message = Delayed { id: self.id, handoff, ..planned(message, series, (place, work.now)) };
+        let message = Delayed { id: self.id, handoff, ..planned(message, series, place) };
         work.shift(self.id, from, Some(message));
         Ok(())
     }
@@ -71,8 +71,9 @@ impl Upcoming {
 
 /// The series of a key, apart from the message `except`.
 pub(crate) fn find(work: &mut Work<'_>, queue: &Rc<str>, key: &Rc<str>, except: Uuid) -> VerbResult<Option<Upcoming>> {
-    // Both are requested before the first `?`, so that they share one read phase.
-    let names = handoff::names(work);
+    // Both are requested before the first `?`, so that they share one read phase. A series that is in a custom store would
+    // never arrive here without that store.
+    let names = if work.context.host.delayed_store.is_some() { handoff::names(work) } else { Ok(Vec::new()) };
     let runs = by_key::delayed(work, queue, key)?;
     let changed = &work.changes.delayed;
     let is_current = |id: &Uuid| *id != except && !changed.contains_key(id);
@@ -101,9 +102,10 @@ pub(crate) fn note(work: &mut Work<'_>, series: Series) -> VerbResult<u64> {
     clock_skew::begin(work)
 }
 
-fn planned(message: Delayed, series: Series, (place, now): (Place, Instant)) -> Delayed {
+/// Its time to live counts from its time, even if that is past.
+fn planned(message: Delayed, series: Series, place: Place) -> Delayed {
     let headers = series.added_to(message.headers.as_ref());
-    Delayed { place, headers, is_named: true, ..message.rescheduled(place.at, now) }
+    Delayed { place, headers, is_named: true, ..message.rescheduled(place.at, place.at) }
 }
 
 /// Moves a stored message if it belongs to a series, and the clock or the time zone has changed.
@@ -114,7 +116,7 @@ pub(crate) fn adjust(work: &mut Work<'_>, delayed: Delayed) -> VerbResult<()> {
     let found = Found::stored(delayed);
     let moved = found.delayed_to(work, series.slot)?;
     let place = moved.place;
-    work.shift(moved.id, found.in_run(), Some(planned(moved, series, (place, work.now))));
+    work.shift(moved.id, found.in_run(), Some(planned(moved, series, place)));
     Ok(())
 }
 
@@ -132,7 +134,9 @@ pub(super) fn when_due<'a>(work: &mut Work<'_>, lane: &Lane, due: &'a [Delayed])
         let clock = &*work.context.host.clock;
         let later = series.adjusted(delayed.time, work.now, clock).filter(|later| later.slot > work.now);
         let enters = later.is_none() && !has_occurrence(work, lane)?;
-        store_next(work, delayed, later.unwrap_or_else(|| series.following(work.now, clock)), enters)?;
+        // One that has expired does not stand for those that were missed since and are still alive.
+        let covered = if delayed.expires <= work.now { work.now - delayed.time_to_live } else { work.now };
+        store_next(work, delayed, later.unwrap_or_else(|| series.following(covered, clock)), enters)?;
         if enters {
             let headers = as_occurrence(delayed.headers.as_ref(), delayed.time);
             entering.push(Delayed { headers, ..delayed.clone() });
@@ -163,7 +167,7 @@ fn store_next(work: &mut Work<'_>, due: &Delayed, series: Series, enters: bool) 
     }
     let place = Place { at: series.slot, stamp: note(work, series)? };
     work.change_numbers(|numbers| numbers.delayed += 1)?;
-    work.shift(next.id, None, Some(planned(next, series, (place, work.now))));
+    work.shift(next.id, None, Some(planned(next, series, place)));
     Ok(())
 }
 
@@ -172,7 +176,7 @@ fn has_occurrence(work: &mut Work<'_>, lane: &Lane) -> VerbResult<bool> {
     let Some(lane) = lane::find(lane, work)? else { return Ok(false) };
     let mut rows = lane_rows::without_bodies(work, &lane, Class::System, lane_rows::ALL)?;
     rows.append(&mut lane_rows::without_bodies(work, &lane, Class::Received, lane_rows::ALL)?);
-    Ok(rows.iter().any(|(_, row)| Series::of(row.headers.as_ref()).is_some()))
+    Ok(rows.iter().any(|(_, row)| row.expires > work.now && Series::of(row.headers.as_ref()).is_some()))
 }
 
 /// Whether an unread row is an occurrence in the lane of its key.

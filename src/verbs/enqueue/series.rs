@@ -46,13 +46,16 @@ impl Enqueue {
         work.after_others()?;
         let found = if mode == Mode::Append { series::find(work, &self.queue, key, message.id)? } else { None };
         let Some(upcoming) = found else {
-            series::note(work, first)?;
             let message = OutgoingMessage { headers: first.added_to(message.headers.as_ref()), ..message.clone() };
             let options = EnqueueOptions { delay: Some(Delay::At(first.slot)), ..self.options.clone() };
-            return Self::new(Rc::clone(&self.queue), vec![message], options).store(work, queue, mode);
+            let enqueued = Self::new(Rc::clone(&self.queue), vec![message], options).store(work, queue, mode)?;
+            return series::note(work, first).map(|_| enqueued);
         };
+        let is_new_rule = upcoming.series.rule != rule;
         let (series, time) = match upcoming.series.adjusted(upcoming.time, now, clock) {
-            _ if upcoming.series.rule != rule => (first, first.slot),
+            // An occurrence that is due arrives, whether this call or the poller comes first.
+            _ if is_new_rule && upcoming.time <= now => (Series::begin(rule, Some(now), now, clock), upcoming.time),
+            _ if is_new_rule => (first, first.slot),
             Some(adjusted) => (adjusted, adjusted.slot),
             None => (upcoming.series, upcoming.time),
         };

@@ -51,10 +51,7 @@ async fn checkout(client: &Client, api: Api, closed: Queue<String>) -> Result<Sa
         .wait_for(TIP).timeout(Duration::from_secs(600)).otherwise(0)
         .step("capture", async |bill, step| step.state.post("charge", &(bill.cents + step.result(TIP)?), step).await)
         .pivot()
-        .on_end(async move |run, step| {
-            step.tx.enqueue(&closed, &run.id).await?;
-            Ok(())
-        })
+        .on_end(async move |run, step| Ok(step.tx.enqueue(&closed, &run.id).await?))
         .await
 }
 

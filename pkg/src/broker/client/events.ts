@@ -7,7 +7,7 @@ import type { Message } from "../types/messages.js";
 
 const ON_HOLD = "It is on hold, and the later messages of its key or conversation wait until you call `returnToSource` or `discardFailed`. ";
 
-const STUCK = "can't be done, so the run is stuck until you call `retry` or `abandon`";
+const STUCK = "can't be done, so the run is stuck. You can `retry` or `abandon` it";
 
 /** By the detail of a `changed` event. */
 export const particulars: WeakMap<object, Particulars> = /* @__PURE__ */ new WeakMap();

@@ -301,7 +301,7 @@ export interface SagaRuns<Input = unknown, Results = Record<string, unknown>, Wa
   ): Promise<boolean>;
   /**
    * Makes a run compensate, after the attempt that is under way, which is aborted 30 s later. Resolves with false if the run compensates already, is past
-   * its pivot, has ended or is unknown.
+   * its pivot, has ended or is unknown. If an attempt at the pivot has had no answer yet, it resolves with true, and the run still goes on if the pivot succeeds.
    */
   cancel(id: Key): Promise<boolean>;
   /** Ends a run's wait for its next attempt, or tries a stuck call again. During an attempt, it ends the wait that follows that. Otherwise resolves with false. */
