@@ -158,7 +158,7 @@ export interface SagaOptions<
   steps: Steps;
   /**
    * Called for each run that ends, in any state. It is retried like a step, and what it does on `tx` commits once. A run is "done" or "undone" only after
-   * it, and `result` waits for it. If it throws `UnrecoverableError`, the run is "stuck". Write it after `steps`: before them, TypeScript has not
+   * it, and `result` waits for it. If it throws `UnrecoverableError`, or reads a result that a "done" run of another release lacks, the run is "stuck". Write it after `steps`: before them, TypeScript has not
    * yet inferred all of the run's input and results, and makes the rest `any`.
    */
   onEnd?: ((run: Ended, tx: Transaction<D>) => unknown) | undefined;

@@ -86,6 +86,19 @@ test("a step that reads a result which its run lacks makes it stuck, even if it 
   h.equal(done.results.capture, [false, { reserve: 1 }]);
 });
 
+test("an onEnd that reads a result which a done run lacks makes it stuck", async (h, pb, t) => {
+  const broker = await t.open();
+  const a = { run: () => 1 };
+  const old = await pb.saga(broker, "checkout", { steps: { a } });
+  await old.stop();
+  await old.start(1, null);
+  const onEnd = ({ results }, tx) => tx.enqueue("notes", results.a + results.fee);
+  const failed = h.next(broker, "message-failed");
+  const { state, lastError } = await (await pb.saga(broker, "checkout", { steps: { a, fee: a }, onEnd })).result(1);
+  h.equal([state, (await failed).step, await t.states(broker)], ["stuck", "onEnd", []]);
+  h.match(lastError, /"fee"/);
+});
+
 withPages("a run is left to an old tab with its step, and is stuck once that has gone", 2, async ([older, newer]) => {
   const name = await newer.step(async (h, pb) => {
     h.state.broker = await h.open();

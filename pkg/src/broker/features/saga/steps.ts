@@ -77,6 +77,12 @@ function readStep(name: string, given: unknown, path: string): Step {
 
 function readWait(name: string, step: unknown, path: string): Step {
   const given = (step as { [WAIT]: unknown })[WAIT];
+  if (typeof given === "number")
+    throw invalid(path, `needs its options in an object: \`waitFor({ timeout: ${given} })\``);
+  const misplaced = Object.keys(step as object).find((key) => key !== "was");
+  if (misplaced !== undefined) {
+    throw invalid(member(path, misplaced), "can't stand beside `waitFor(…)`. A wait has no function, and is no pivot");
+  }
   const readers = { timeout: milliseconds, otherwise: anyValue, was: earlierNames };
   // As for any step, `was` may also stand beside it: `{ ...waitFor(), was }`.
   const {
@@ -102,11 +108,7 @@ export async function takeStep(core: Core, saga: Functions, task: RawTask, tx: T
   } catch (error) {
     return { ...resultOfThrown(core, error), applied: 0 };
   }
-  if (task.function === "onEnd") {
-    throwIfFailed(await awaited(await saga.onEnd?.(run, tx)));
-    return { kind: "done" };
-  }
-  const missed = guardResults(run, saga.steps, task.step);
+  const missed = guardResults(run, saga.steps, task);
   try {
     const result = await callStep(core, saga, task, run, tx);
     if (missed.error === undefined) return result;
@@ -120,14 +122,17 @@ export async function takeStep(core: Core, saga: Functions, task: RawTask, tx: T
  * Makes it an error to read the result of an earlier step that the run was started without. The getters are inherited, so
  * `Object.hasOwn` and `structuredClone` see only the results that exist.
  */
-function guardResults({ id, results }: Run, steps: Steps, step: string): { error?: BrokerError } {
+function guardResults({ id, results, state }: Run, steps: Steps, task: RawTask): { error?: BrokerError } {
   const missed: { error?: BrokerError } = {};
   const names = [...steps.keys()];
-  const missing = names.slice(0, names.indexOf(step)).filter((name) => !Object.hasOwn(results, name));
+  // A run that is not done may lack any result, as its type says.
+  const earlier = task.function !== "onEnd" ? names.slice(0, names.indexOf(task.step)) : state === "done" ? names : [];
+  const missing = earlier.filter((name) => !Object.hasOwn(results, name));
   if (missing.length === 0) return missed;
   const guard = (name: string) => (): never => {
-    const problem = `The step "${step}" reads the result of "${name}", which the run "${id}" has not done, because an earlier release started it.`;
-    const advice = `Check \`Object.hasOwn(step.results, "${name}")\` first. If that step was renamed, give it \`was\`.`;
+    const [reader, holder] = task.function === "onEnd" ? ["`onEnd`", "run"] : [`The step "${task.step}"`, "step"];
+    const problem = `${reader} reads the result of "${name}", but another release has started the run "${id}" without that step.`;
+    const advice = `Retry it in that release, or check \`Object.hasOwn(${holder}.results, "${name}")\` first. A renamed step needs \`was\`.`;
     missed.error ??= new BrokerError("InvalidState", `${problem} ${advice}`);
     throw missed.error;
   };
@@ -137,6 +142,10 @@ function guardResults({ id, results }: Run, steps: Steps, step: string): { error
 }
 
 async function callStep(core: Core, saga: Functions, task: RawTask, run: Run, tx: Transaction): Promise<HandlerResult> {
+  if (task.function === "onEnd") {
+    throwIfFailed(await awaited(await saga.onEnd?.(run, tx)));
+    return { kind: "done" };
+  }
   const { id, input, results } = run;
   const { step: name, attempt, isLast, isFinal, key, runKey } = task;
   // The engine names only functions that this release has.
