@@ -257,6 +257,7 @@ impl Client {
             queue: QUEUES[call.lane.queue].into(),
             message: self.message(call.ids[0]),
             options: EnqueueOptions {
+                repeat: None,
                 key: call.lane.key.map(text),
                 ordered: call.lane.is_ordered,
                 priority: call.lane.priority.into(),
