@@ -183,6 +183,11 @@ impl Recover {
         };
         let mut retry = retry_state::take(work, id, side, row);
         self.note_attempt(side, &mut retry);
+        // Clearing the mark has taken back an attempt without effect. A step whose `tx.fetch` sent nothing was still called.
+        let was_called = self.report.sent.is_some() || matches!(self.failure.kind, FailureKind::Later(_));
+        if was_called && self.marks.applied == Some(0) && work.catalog.is_saga(side.service) {
+            side.attempt_counts.begun += 1;
+        }
         let headers = self.headers_for(side, row);
         // From here on `retry` says whether the row may have been sent.
         side.attempt_counts.was_begun = false;

@@ -80,8 +80,7 @@ fn assemble(work: &mut Work<'_>, lane: &Conversation, records: &[Rc<Run>]) -> Ve
         was_stuck: retry.is_some_and(|retry| retry.was_on_hold),
         failure: if is_damaged { Some(DAMAGED.into()) } else { retry.and_then(|retry| retry.error.clone()) },
         retry_at: if is_stuck { None } else { retry.and_then(Retry::retry_at) },
-        // A step whose `tx.fetch` has sent nothing is counted only as postponed.
-        attempts: side.attempt_counts.begun.max(retry.map_or(0, |retry| retry.postponed)),
+        attempts: side.attempt_counts.begun,
         rows: side.next_expected,
         may_be_applied: side.may_be_applied(side.first_message()),
     }))
