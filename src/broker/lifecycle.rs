@@ -4,7 +4,7 @@
 //! Suspending releases them and closes the gate in front of the store and the locks. New requests wait at the gate.
 
 use super::Broker;
-use crate::model::Loss;
+use crate::model::{Loss, Notification};
 
 impl Broker {
     /// Call when the page is frozen or enters the back/forward cache. Rolls back the open transactions of all brokers
@@ -42,7 +42,7 @@ impl Broker {
         }
         core.ask_for_roles();
         core.sources.changed.notify();
-        core.publish_locally(&core.anything_changed());
+        core.publish_locally(&Notification { restored: true, ..core.anything_changed() });
     }
 
     /// Call when a navigation begins, which may fail the page's requests for `duration` milliseconds. The failures of

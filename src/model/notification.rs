@@ -62,6 +62,8 @@ pub struct Notification {
     pub released: bool,
     /// Back-offs have ended early. Not from a commit, and always sent alone.
     pub resumed: Option<Resumed>,
+    /// This context was suspended, and has missed what the others said. It is never sent to them.
+    pub restored: bool,
 }
 
 /// Which back-offs have ended.

@@ -122,6 +122,9 @@ impl Releases {
                 publish(core, &function_name(&self.saga, &call.step, call.is_undo), RoleKind::Wanted);
             }
         }
+        if notification.restored && !activation.is_stopping() {
+            self.define_again(activation, release);
+        }
         let Some(ElectionMessage { role: function, kind }) = &notification.role else { return };
         if *kind == RoleKind::Pong {
             if let Some(question) = self.question(function) {
@@ -131,12 +134,17 @@ impl Releases {
         } else if self.own.borrow().contains(function) && !activation.is_stopping() {
             publish(core, function, RoleKind::Pong);
             if *kind == RoleKind::Wanted {
-                let broker = Rc::clone(&activation.broker);
-                let define = DefineSaga { name: Rc::clone(&self.saga), plan: release.clone() };
-                // If this fails, the run is still listed as stuck.
-                (core.host.spawn)(Box::pin(async move { drop(broker.call(define).await) }));
+                self.define_again(activation, release);
             }
         }
+    }
+
+    /// Has [`take_up`] run.
+    fn define_again(&self, activation: &Activation, release: &Plan) {
+        let broker = Rc::clone(&activation.broker);
+        let define = DefineSaga { name: Rc::clone(&self.saga), plan: release.clone() };
+        // If this fails, the run is still listed as stuck.
+        (activation.broker.core.host.spawn)(Box::pin(async move { drop(broker.call(define).await) }));
     }
 }
 
