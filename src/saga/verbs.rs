@@ -186,9 +186,13 @@ fn abandon(work: &mut Work<'_>, lane: Box<Conversation>, release: &Plan) -> Verb
 /// During an attempt there is no wait to end yet. Any event that comes meanwhile makes the attempt skip its wait.
 fn retry(work: &mut Work<'_>, lane: Box<Conversation>) -> VerbResult<bool> {
     let side = lane.require_side(ROLE)?;
-    if !side.is_in_flight(side.first_message()) {
-        return end_backoff(work, &lane);
+    let is_attempted = side.is_in_flight(side.first_message());
+    // A run can have both: a failure may be stored after another tab has taken the run over.
+    let has_waited = end_backoff(work, &lane)?;
+    if !is_attempted {
+        return Ok(has_waited);
     }
+    let lane = work.require_conversation(lane.number)?;
     history::append(work, lane, &[Event::new(EventKind::Retried, None, None)], None).map(|()| true)
 }
 
