@@ -87,6 +87,12 @@ impl Activation {
                 settlement.stored = Stored::Skip;
                 Ending::Deferred
             }
+            // A reader that still found the mark would undo an untried step, or take a pivot after a cancel.
+            Verdict::Unseen(_) if self.settings.owner.is_some() => {
+                settlement.evidence.assessment.applied = Some(0);
+                settlement.withdraw().await;
+                Ending::Deferred
+            }
             Verdict::Unseen(_) => {
                 call.tx.put_back();
                 Ending::Deferred
