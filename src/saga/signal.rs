@@ -76,7 +76,10 @@ fn takes_signal(run: &SagaRun, lane: &Conversation, release: &Plan, step: &Rc<st
     let turns = (history.cause().is_some() || history.is_overdue(now)) && !run.is_pivot_in_doubt(release);
     // A timer that is due counts, even if no tab has fired it yet.
     let is_due = lane.side(ROLE).is_some_and(|side| side.timers.iter().any(|timer| timer.at <= now));
-    let is_late = history.open_wait() == Some(step) && (is_due || history.has_timed_out());
+    // After a retry it waits again, even if no tab has recorded that yet.
+    let is_renewed =
+        run.was_stuck && history.is_past_pivot() && history.own(release, step).is_some_and(|own| !own.has_otherwise);
+    let is_late = history.open_wait() == Some(step) && (is_due || history.has_timed_out()) && !is_renewed;
     let is_ahead = history.plan.steps.iter().skip(history.done()).any(|planned| planned.name == *step);
     let is_first = history.find(EventKind::Signalled, step).is_none();
     is_ahead && is_first && !is_late && !turns && !run.is_damaged && history.end().is_none()

@@ -112,6 +112,19 @@ async fn a_timeout_after_the_pivot_makes_the_run_stuck_and_a_retry_waits_again(w
 }
 
 #[apply(scenario)]
+async fn a_retried_wait_takes_its_signal_before_any_tab_has_worked(world: &World) -> Result<()> {
+    let saga = checkout(world, &world.tab().await?).wait_for(PICKUP).timeout(HOUR).await?;
+    saga.start(1, &()).await?;
+    world.clock.advance(HOUR).await;
+    saga.stop().await;
+    assert!(saga.retry(1).await?);
+    assert!(saga.signal(1, PICKUP, &()).await?);
+    checkout(world, &world.tab().await?).wait_for(PICKUP).timeout(HOUR).await?;
+    assert_eq!(saga.result(1).await?.state, RunState::Done);
+    Ok(())
+}
+
+#[apply(scenario)]
 async fn a_second_pivot_and_an_undo_from_the_pivot_on_are_refused(world: &World) -> Result<()> {
     let tab = world.tab().await?;
     let cases = [
