@@ -57,6 +57,8 @@ pub(super) fn store(
     }
 
     let number = lane.number;
+    // Otherwise a reader has yet to begin the wait's timers.
+    let is_at_rest = lane.require_side(ROLE)?.unread == 0;
     let mut events = vec![Event { body: value.clone(), ..Event::new(EventKind::Signalled, Some(stored), None) }];
     let waiting_for = run.history.waiting_for();
     if waiting_for == Some(stored) {
@@ -65,7 +67,7 @@ pub(super) fn store(
     history::append(work, lane, &events, None)?;
     if waiting_for == Some(stored) {
         history::settle(work, number, waiting_for, &Rest::Ready)?;
-    } else if waiting_for.is_some() {
+    } else if is_at_rest {
         history::retain(work, number, 0)?;
     }
     Ok(true)
