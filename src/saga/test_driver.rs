@@ -25,6 +25,8 @@ use crate::views::Extent;
 pub struct TestRun {
     pub id: Rc<str>,
     pub state: RunState,
+    /// It has ended, and its `onEnd` is done too.
+    pub is_closed: bool,
     pub input: Value,
     pub results: Vec<(Rc<str>, Value)>,
     /// The steps whose undo has succeeded.
@@ -46,6 +48,7 @@ impl From<&SagaRun> for TestRun {
         Self {
             id: Rc::clone(&run.id),
             state: run.state(),
+            is_closed: run.is_closed,
             input: events.first().map_or_else(Value::undefined, |start| start.body.value.value()),
             results: steps(EventKind::Done).collect(),
             undone: steps(EventKind::Undone).map(|(step, _)| step).collect(),

@@ -108,6 +108,10 @@ pub(crate) enum Sabotage {
     FreshKey,
     /// An attempt without an answer is reported as never made.
     NoDoubt,
+    /// A signal is answered with `true`, and rolled back.
+    DroppedSignal,
+    /// A release is defined without its pivot.
+    NoPivot,
     /// A step's effect is committed apart from the step.
     OwnCommit,
 }

@@ -1,4 +1,4 @@
-//! The simulation of sagas. Three tabs start, take and repair runs against a model server, while tabs die and freeze,
+//! The simulation of sagas. Three tabs start, take, signal and repair runs against a model server, while tabs die and freeze,
 //! requests get lost and releases change. The server's ledger decides whether each run has ended as it should.
 //!
 //! `SEED=17 cargo test --test simulation sagas_end -- --nocapture` traces one seed.
@@ -7,10 +7,13 @@ mod check;
 mod finish;
 mod notes;
 mod operator;
+mod releases;
 mod run;
 mod server;
+mod signals;
 mod steps;
 mod tab;
+mod waits;
 mod world;
 
 use self::run::run;
@@ -62,4 +65,14 @@ fn an_unanswered_step_that_is_not_undone_is_noticed() {
 #[test]
 fn an_effect_that_commits_without_its_step_is_noticed() {
     assert!(is_found(Sabotage::OwnCommit, Kind::Twice));
+}
+
+#[test]
+fn an_accepted_signal_that_is_dropped_is_noticed() {
+    assert!(is_found(Sabotage::DroppedSignal, Kind::Lost));
+}
+
+#[test]
+fn an_undo_after_the_pivot_is_noticed() {
+    assert!(is_found(Sabotage::NoPivot, Kind::Revived));
 }

@@ -7,6 +7,7 @@ use pocket_broker::engine::error::Result;
 
 use super::notes::{Order, RunNotes, Start, StartOutcome};
 use super::tab::{EFFECTS, Tab};
+use crate::origin::Kind;
 
 pub(super) async fn operate(tab: Rc<Tab>) {
     let world = &tab.world;
@@ -20,9 +21,10 @@ pub(super) async fn operate(tab: Rc<Tab>) {
         let saga = tab.saga();
         match world.below(16) {
             0..=8 => start(&tab, format!("r{newest}").into()).await,
-            9..=11 => order(&tab, &recent, "cancels", |run| &mut run.cancel, saga.cancel(&recent)).await,
-            12 => order(&tab, &recent, "abandons", |run| &mut run.abandon, saga.abandon(&recent)).await,
+            9..=11 => cancel(&tab, &recent).await,
+            12 => _ = order(&tab, &recent, "abandons", |run| &mut run.abandon, saga.abandon(&recent)).await,
             _ => {
+                world.notes.borrow_mut().of(&recent).was_retried = true;
                 let answer = saga.retry(&recent).await;
                 tab.trace(|| format!("retries {recent}: {answer:?}"));
             }
@@ -30,20 +32,29 @@ pub(super) async fn operate(tab: Rc<Tab>) {
     }
 }
 
+async fn cancel(tab: &Tab, id: &Rc<str>) {
+    let is_past_pivot = tab.world.notes.borrow_mut().of(id).is_past_pivot;
+    if order(tab, id, "cancels", |run| &mut run.cancel, tab.saga().cancel(id)).await && is_past_pivot {
+        tab.world.report(Kind::Late, format!("a cancel of {id} was accepted after the pivot"));
+    }
+}
+
+/// Returns whether it was accepted.
 async fn order(
     tab: &Tab,
     id: &Rc<str>,
     verb: &str,
     order_of: fn(&mut RunNotes) -> &mut Order,
     call: impl Future<Output = Result<bool>>,
-) {
+) -> bool {
     let world = &tab.world;
-    order_of(world.notes.borrow_mut().of(id)).was_given = true;
+    order_of(world.notes.borrow_mut().of(id)).calls += 1;
     let answer = call.await;
     tab.trace(|| format!("{verb} {id}: {answer:?}"));
     if matches!(answer, Ok(true)) {
         order_of(world.notes.borrow_mut().of(id)).accepted_at.get_or_insert(world.now());
     }
+    matches!(answer, Ok(true))
 }
 
 async fn start(tab: &Tab, id: Rc<str>) {

@@ -7,8 +7,9 @@ use pocket_broker::engine::clock::{Clock, RealTime};
 use pocket_broker::engine::store::{Fault, FaultStore, MemoryStore};
 use pocket_broker::engine::{DelayedSettings, Host, Sharing};
 
+use super::releases::{RELEASES, Release};
 use super::tab::Tab;
-use super::world::{Coverage, RELEASES, Release, World};
+use super::world::{Coverage, World};
 use crate::conformance::support::host::ids;
 use crate::conformance::support::locks::OriginLocks;
 use crate::executor::TabId;
@@ -37,13 +38,14 @@ pub(super) struct Run {
 }
 
 pub(super) fn run(seed: u64, sabotage: Option<Sabotage>, is_traced: bool) -> Result<Coverage, Violation> {
+    let world = Rc::new(World::new(seed, sabotage, is_traced));
     let mut run = Run {
-        world: Rc::new(World::new(seed, sabotage, is_traced)),
+        locks: (!world.has_leases).then(OriginLocks::default),
+        world,
         store: MemoryStore::new(),
-        locks: (!seed.is_multiple_of(3)).then(OriginLocks::default),
         tabs: Vec::new(),
         last_tab: 0,
-        release: seed.is_multiple_of(2).then_some(RELEASES[0]),
+        release: seed.is_multiple_of(2).then_some(RELEASES[(seed / 2) as usize % RELEASES.len()]),
         has_crashes: !seed.is_multiple_of(5),
     };
     let outcome = run.work().and_then(|()| run.finish());
@@ -224,6 +226,7 @@ impl Run {
     fn open_tab(&mut self) {
         self.last_tab += 1;
         let release = self.release.unwrap_or_else(|| RELEASES[self.world.below(RELEASES.len())]);
+        self.world.has_lacked_on_end.update(|has_lacked| has_lacked || !release.has_on_end);
         let tab = Tab::new(&self.world, self.last_tab, release);
         tab.trace(|| format!("opens with {release:?}"));
         self.world.tasks.spawn(tab.id, Rc::clone(&tab).live(self.host(&tab)).boxed_local());

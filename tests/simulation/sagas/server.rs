@@ -1,5 +1,5 @@
 //! The server and the network. The server remembers idempotency keys, and an undo that comes before its request blocks
-//! that request. Its ledger knows nothing of the broker.
+//! that request. Its first answer to the pivot is final, because nothing could take that back. Its ledger knows nothing of the broker.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,6 +10,7 @@ use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 use pocket_broker::engine::StepError;
 
+use super::releases::PIVOT;
 use super::world::{Case, World};
 use crate::executor::TabId;
 use crate::origin::Kind;
@@ -56,8 +57,18 @@ impl Server {
     /// `None`: it refuses.
     fn serve(&self, world: &World, Request { id, step, key, undoes }: &Request) -> Option<f64> {
         let known = self.receipts.borrow().get(key).copied();
+        let is_pivot = **step == *PIVOT;
+        // Few runs get as far as the step after the pivot.
+        let odds = match undoes {
+            Some(_) => 6,
+            None if **step == *"print" => 2,
+            None => 10,
+        };
         // As a gateway does, before anything looks at the key.
-        if world.fails(if undoes.is_some() { 6 } else { 10 }) {
+        if !(is_pivot && known.is_some()) && world.fails(odds) {
+            if is_pivot {
+                self.blocked.borrow_mut().insert(Rc::clone(key));
+            }
             if known.is_some() && undoes.is_none() {
                 world.reach(Case::RefusedAfterApplied);
             }
@@ -68,7 +79,9 @@ impl Server {
             return known;
         }
         if self.blocked.borrow().contains(key) {
-            world.reach(Case::Blocked);
+            if !is_pivot {
+                world.reach(Case::Blocked);
+            }
             return None;
         }
         let receipt = self.receipts.borrow().len() as f64;

@@ -8,14 +8,17 @@ use pocket_broker::engine::body::Body;
 use pocket_broker::engine::definitions::{Definitions, QueueOptions};
 use pocket_broker::engine::error::Result;
 use pocket_broker::engine::store::Faults;
-use pocket_broker::engine::{Broker, Host, OutgoingMessage, PlannedStep, TestSaga};
+use pocket_broker::engine::{Broker, Host, OutgoingMessage, TestSaga};
 use uuid::Uuid;
 
 use super::operator::operate;
+use super::releases::Release;
+use super::signals::keep_signalling;
 use super::steps::take_step;
-use super::world::{Release, World};
+use super::world::World;
 use crate::executor::TabId;
 use crate::origin::Kind;
+use crate::sabotage::Sabotage;
 
 /// The queue to which steps and starts add a message in their transactions.
 pub(super) const EFFECTS: &str = "effects";
@@ -81,6 +84,7 @@ impl Tab {
             world.sleep(self.id, 100.0).await;
         }
         world.tasks.spawn(self.id, operate(Rc::clone(&self)).boxed_local());
+        world.tasks.spawn(self.id, keep_signalling(Rc::clone(&self)).boxed_local());
         if let Err(error) = self.saga().work().await {
             world.report(Kind::Hangs, format!("tab {} has stopped working: {error:?}", self.id));
         }
@@ -97,8 +101,11 @@ impl Tab {
         let tab = Rc::downgrade(self);
         let function = Box::new(move |call| take_step(tab.upgrade().expect("it runs"), call).boxed_local());
         let max_readers = [1, 2, 16][self.world.below(3)];
-        let step = |&(name, has_undo): &(&str, bool)| PlannedStep { name: name.into(), has_undo, ..Default::default() };
-        let release = (self.release.iter().map(step).collect(), false);
+        let mut steps = self.release.plan();
+        for step in &mut steps {
+            step.is_pivot &= !self.world.breaks(Sabotage::NoPivot);
+        }
+        let release = (steps, self.release.has_on_end);
         let saga = TestSaga::define(Rc::clone(self.broker()), "closing", release, max_readers, function).await?;
         _ = self.saga.set(saga);
         Ok(())

@@ -16,17 +16,6 @@ use crate::origin::{Kind, Violation};
 use crate::sabotage::{Sabotage, Saboteur};
 use crate::time::{START, TabTimer, Time};
 
-/// The name of each step, and whether it has an undo.
-pub(super) type Release = &'static [(&'static str, bool)];
-
-/// The last one has every step and undo of the others.
-pub(super) const RELEASES: [Release; 4] = [
-    &[("parts", true), ("mail", false), ("charge", true), ("report", false)],
-    &[("parts", true), ("tax", true), ("mail", false), ("charge", true)],
-    &[("charge", true), ("parts", false), ("report", true)],
-    &[("parts", true), ("tax", true), ("mail", true), ("charge", true), ("report", true)],
-];
-
 /// A situation that the seeds must reach for their check to mean anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Case {
@@ -41,6 +30,26 @@ pub(super) enum Case {
     AddedUndo,
     SecondStart,
     StartedInTransaction,
+    /// A signal was accepted before the run had reached its step.
+    EarlySignal,
+    LateSignal,
+    SecondSignal,
+    SignalInTransaction,
+    SignalRolledBack,
+    Otherwise,
+    /// A timeout has turned a run to compensating.
+    WaitExpired,
+    WaitExpiredAfterPivot,
+    /// A run is done because its pivot was in doubt at a cancel or the deadline.
+    PivotOverruled,
+    RefusedAfterPivot,
+    /// One call had attempts under two names.
+    RenamedBetweenAttempts,
+    /// A call has seen a result under another name than the run's.
+    RenamedResult,
+    OnEndRepeated,
+    /// A run was stuck because no tab had its next function.
+    UnknownStep,
     Cancelled,
     Expired,
     Done,
@@ -65,6 +74,11 @@ pub(super) struct World {
     pub(super) mail: RefCell<Vec<(TabId, Notification)>>,
     /// How many more calls the operators make.
     pub(super) calls_left: Cell<usize>,
+    pub(super) signals_left: Cell<usize>,
+    /// They stand in for Web Locks.
+    pub(super) has_leases: bool,
+    /// A tab without `onEnd` has been open.
+    pub(super) has_lacked_on_end: Cell<bool>,
     /// A tab whose run another has just gone on with.
     pub(super) overtaken: Cell<Option<TabId>>,
     /// The last time at which a tab has died, was frozen or had a failing storage.
@@ -73,6 +87,7 @@ pub(super) struct World {
     pub(super) is_calm: Cell<bool>,
     pub(super) coverage: RefCell<Coverage>,
     pub(super) violation: RefCell<Option<Violation>>,
+    sabotage: Option<Sabotage>,
     saboteur: Option<Saboteur>,
     is_traced: bool,
 }
@@ -87,11 +102,15 @@ impl World {
             notes: RefCell::default(),
             mail: RefCell::default(),
             calls_left: Cell::new(24),
+            signals_left: Cell::new(16),
+            has_leases: seed.is_multiple_of(3),
+            has_lacked_on_end: Cell::new(false),
             overtaken: Cell::new(None),
             disturbed_at: Cell::new(0.0),
             is_calm: Cell::new(false),
             coverage: RefCell::default(),
             violation: RefCell::default(),
+            sabotage,
             saboteur: sabotage.map(|sabotage| Saboteur::new(sabotage, seed)),
             is_traced,
         }
@@ -135,6 +154,10 @@ impl World {
     /// Whether something goes wrong that does so once in `count` times.
     pub(super) fn fails(&self, count: usize) -> bool {
         !self.is_calm.get() && self.one_in(count)
+    }
+
+    pub(super) fn has(&self, sabotage: Sabotage) -> bool {
+        self.sabotage == Some(sabotage)
     }
 
     pub(super) fn breaks(&self, sabotage: Sabotage) -> bool {
