@@ -124,7 +124,7 @@ impl Sabotage {
 
     /// There is so seldom a chance for it that none is left out.
     fn is_rare(self) -> bool {
-        matches!(self, Self::Forgetful | Self::Grave | Self::Walk | Self::Idle | Self::Oversleep)
+        matches!(self, Self::Forgetful | Self::Grave | Self::Walk | Self::Idle | Self::Oversleep | Self::NoPivot)
     }
 }
 

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 use pocket_broker::engine::clock::{Clock, RealTime};
+use pocket_broker::engine::error::ErrorCode;
 use pocket_broker::engine::store::{Fault, FaultStore, MemoryStore};
 use pocket_broker::engine::{DelayedSettings, Host, Sharing};
 
@@ -171,6 +172,7 @@ impl Run {
         let has_recovered = tab.failing_until.get().is_some_and(|until| until <= now);
         if has_recovered {
             tab.failing_until.set(None);
+            tab.may_be_full.set(false);
             tab.faults.clear();
             tab.faults.release();
         }
@@ -218,6 +220,9 @@ impl Run {
         tab.trace(|| format!("{operation:?} will meet {fault:?}"));
         if matches!(fault, Fault::Lose) {
             tab.is_doomed.set(true);
+        }
+        if matches!(&fault, Fault::Abort(error) | Fault::Fail(error) if error.code() == ErrorCode::QuotaExceeded) {
+            tab.may_be_full.set(true);
         }
         tab.faults.plan(operation, 1 + world.below(4) as u32, fault);
         tab.failing_until.set(Some(world.now() + world.duration(&[100, 1_000, 1_000, 1_000, 5_000, 300_000])));

@@ -153,7 +153,10 @@ fn check_attempt(tab: &Tab, call: &StepCall, effect: &str) -> Result<(), Violati
     // That sabotage takes back attempts that were made.
     let is_rising = earlier.numbers.iter().all(is_new) || world.has(Sabotage::NoDoubt);
     require(is_rising, Kind::OutOfOrder, &format!("attempt {} follows {:?}", call.attempt, earlier.numbers))?;
-    earlier.numbers.push((call.attempt, world.now()));
+    // On a full storage, an undo or `onEnd` is called although its attempt can't be counted.
+    if !(tab.may_be_full.get() && (call.is_undo || call.is_on_end)) {
+        earlier.numbers.push((call.attempt, world.now()));
+    }
     Ok(())
 }
 

@@ -35,6 +35,8 @@ pub(super) struct Tab {
     pub(super) has_answer_pending: Cell<bool>,
     /// When its storage recovers.
     pub(super) failing_until: Cell<Option<f64>>,
+    /// Until then, it may find the storage full.
+    pub(super) may_be_full: Cell<bool>,
     /// It may wait for an answer that never comes.
     pub(super) is_doomed: Cell<bool>,
     /// The last time at which it was frozen or had a failing storage.
@@ -55,6 +57,7 @@ impl Tab {
             frozen_until: Cell::new(None),
             has_answer_pending: Cell::new(false),
             failing_until: Cell::new(None),
+            may_be_full: Cell::new(false),
             is_doomed: Cell::new(false),
             stalled_at: Cell::new(0.0),
             is_closed: Cell::new(false),
