@@ -204,11 +204,11 @@ impl Steps {
         let is_due = history
             .due_event(&self.release, now)
             .is_some_and(|due| due.kind != EventKind::UndoAdded || !run.may_be_applied || next == Next::End);
-        if is_due || history.waiting_for().is_some() {
-            return Duty::Record(Vec::new());
-        }
         let step = history.step(next);
         let own = step.and_then(|step| history.own(&self.release, step));
+        if is_due || (own.is_some() && history.waiting_for().is_some()) {
+            return Duty::Record(Vec::new());
+        }
         match own.filter(|own| own.is_wait && !own.has_otherwise && matches!(next, Next::Run(_))) {
             Some(_) if run.was_stuck => Duty::Record(vec![Event::new(EventKind::Waiting, step, None)]),
             Some(wait) => Duty::GiveUp(Rc::clone(&wait.name)),
@@ -226,7 +226,7 @@ impl Steps {
         };
         let step = match history.step(next).map(|step| (step, history.own(&self.release, step))) {
             None if self.release.has_on_end => Function::ON_END.into(),
-            None => return Err("`onEnd`".into()),
+            None => return Err("function for the end of a run".into()),
             Some((_, Some(own))) if own.has_undo || function == Function::Run => Rc::clone(&own.name),
             Some((step, _)) if function == Function::Undo => return Err(format!("undo for the step \"{step}\"")),
             Some((step, _)) => return Err(format!("step \"{step}\"")),
@@ -251,7 +251,10 @@ impl Steps {
         let task = match self.task(run, next) {
             Ok(task) => task,
             Err(lacked) => {
-                let reason = format!("This release has no {lacked}. The run waits for one that has.").into();
+                let reason = format!(
+                    "This release has no {lacked}. The run goes on once a tab has it. Put it back, or abandon the run."
+                )
+                .into();
                 return uncalled(Verdict::Skipped(Unknown { index: 0, reason }));
             }
         };
@@ -320,12 +323,14 @@ impl Steps {
             None => history.advance(&self.release, now),
         };
         let continues = rest == Rest::Ready;
+        let events = history.events.split_off(past.events.len());
+        let waits_on = events.is_empty() && past.waiting_for().is_some();
         let record = RecordStep {
             lane: Decoded::parse(&run.handle).map_or(0, |handle| handle.side.conversation),
             rows: run.rows,
-            events: history.events.split_off(past.events.len()),
+            events,
             own,
-            ended_wait: past.open_wait().cloned(),
+            ended_wait: past.open_wait().filter(|_| !waits_on).cloned(),
             rest,
         };
         call.tx.end_with(Rc::new(record), continues);

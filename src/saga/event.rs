@@ -43,8 +43,10 @@ pub(crate) enum EventKind {
     TimedOut,
     /// The step that is done was the pivot.
     Pivoted,
-    /// `retry` was called during an attempt.
+    /// A reader is to look again: `retry` was called during an attempt, or a release lacks the step at which the run waits.
     Retried,
+    /// A release has a function for the step at which the run has waited.
+    WaitReplaced,
 }
 
 impl EventKind {
@@ -54,7 +56,7 @@ impl EventKind {
 }
 
 /// The message type of each kind.
-const TYPES: [(EventKind, &str); 16] = [
+const TYPES: [(EventKind, &str); 17] = [
     (EventKind::Started, "Started"),
     (EventKind::Done, "Done"),
     (EventKind::Refused, "Refused"),
@@ -71,6 +73,7 @@ const TYPES: [(EventKind, &str); 16] = [
     (EventKind::TimedOut, "TimedOut"),
     (EventKind::Pivoted, "Pivoted"),
     (EventKind::Retried, "Retried"),
+    (EventKind::WaitReplaced, "WaitReplaced"),
 ];
 
 #[derive(Clone, Debug)]

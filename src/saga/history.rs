@@ -130,6 +130,8 @@ pub(crate) fn settle(work: &mut Work<'_>, number: u64, ended_wait: Option<&Rc<st
     let mut lane = work.require_conversation(number)?;
     match rest {
         Rest::Ready => return Ok(()),
+        // A reader has only looked at it.
+        Rest::Waiting { .. } if !lane.require_side(ROLE)?.timers.is_empty() => return Ok(()),
         Rest::Waiting { step, timeout, deadline } => {
             let lookup = Value::list(vec![Value::from(1u32), record::value(number)]);
             work.set_member(wait_lookup(&lane, step)?, Some(lookup));
@@ -189,4 +191,18 @@ pub(super) fn waiting(work: &mut Work<'_>, service: u32, step: Option<&Rc<str>>)
     prefix.extend(step.cloned().map(Key::Text));
     let keys = work.get_keys(StoreName::Members, Range::prefix(prefix), None)?;
     Ok(keys.iter().filter_map(|key| record::whole(&key.item(3)).ok()).collect())
+}
+
+/// The steps at which runs have begun to wait. It reads one key for each.
+pub(super) fn awaited_steps(work: &mut Work<'_>, service: u32) -> VerbResult<Vec<Rc<str>>> {
+    let mut steps: Vec<Rc<str>> = Vec::new();
+    loop {
+        let mut range = Range::prefix(vec!["p".into(), service.into()]);
+        if let Some(last) = steps.last() {
+            range = range.behind(Key::list(["p".into(), service.into(), Key::Text(Rc::clone(last)), f64::MAX.into()]));
+        }
+        let keys = work.get_keys(StoreName::Members, range, Some(1))?;
+        let Some(step) = keys.first().and_then(|key| key.item(2).text()) else { return Ok(steps) };
+        steps.push(step.into());
+    }
 }

@@ -68,7 +68,8 @@ impl Plan {
                     return Err(Error::invalid_argument("step", "has a line break in its name"));
                 }
                 if names.contains(&name) {
-                    let problem = format!("is called twice for \"{name}\", as a step's name or in `was`");
+                    let problem =
+                        format!("has the name \"{name}\" a second time. A name, also in `was`, stands for one step");
                     return Err(Error::invalid_argument("step", &problem));
                 }
                 names.push(name);

@@ -9,8 +9,9 @@ use std::rc::Rc;
 
 use futures_util::future::{Either, select};
 
+use super::rule::Rest;
 use super::verbs::{DefineSaga, end_backoff};
-use super::{Function, Next, Plan, SagaRun, history};
+use super::{Event, EventKind, Function, Next, Plan, SagaRun, history};
 use crate::activation::Activation;
 use crate::base::{Instant, Notifier};
 use crate::model::lane::ROLE;
@@ -146,6 +147,31 @@ impl Releases {
         // If this fails, the run is still listed as stuck.
         (activation.broker.core.host.spawn)(Box::pin(async move { drop(broker.call(define).await) }));
     }
+}
+
+/// Makes those runs ready that wait for a signal which the release can't give. Its reader asks for their step, or calls the
+/// function that has replaced the wait.
+pub(super) fn wake_unknown_waits(work: &mut Work<'_>, saga: &Rc<str>, release: &Plan) -> VerbResult<()> {
+    let service = history::service_of(work, saga)?;
+    let mut numbers = Vec::new();
+    for step in history::awaited_steps(work, service)? {
+        if !release.steps.iter().any(|own| own.is_wait && own.names().any(|name| *name == step)) {
+            numbers.append(&mut history::waiting(work, service, Some(&step))?);
+        }
+    }
+    work.need(numbers.iter().copied(), [])?;
+    for_all(numbers.into_iter(), &mut |number| {
+        let Some(lane) = pass_over(work.conversation(number), &mut None)?.flatten() else { return Ok(()) };
+        let Some(run) = pass_over(history::read(work, &lane), &mut None)?.flatten() else { return Ok(()) };
+        let Some(step) = run.history.waiting_for() else { return Ok(()) };
+        if run.history.own(release, step).is_some() {
+            history::append(work, lane, &[Event::new(EventKind::WaitReplaced, Some(step), None)], None)?;
+            history::settle(work, number, Some(step), &Rest::Ready)?;
+        } else if lane.require_side(ROLE)?.unread == 0 {
+            history::append(work, lane, &[Event::new(EventKind::Retried, None, None)], None)?;
+        }
+        Ok(())
+    })
 }
 
 /// Makes those runs ready that are stuck for lack of a function that the release has.

@@ -78,6 +78,9 @@ impl RunHistory {
         if self.end().is_some() {
             return None;
         }
+        if let Some(pivot) = self.added_pivot(release) {
+            return Some(Event::new(EventKind::Pivoted, Some(pivot), None));
+        }
         if self.is_overdue(now) {
             return Some(Event::new(EventKind::Expired, None, Some(DEADLINE)));
         }
@@ -139,6 +142,13 @@ impl RunHistory {
         [self.plan.step(step), self.own(release, step)].into_iter().flatten().any(|step| step.is_pivot)
     }
 
+    /// The release's pivot, if the run has done it as an ordinary step and still goes forward.
+    pub(crate) fn added_pivot<'a>(&self, release: &'a Plan) -> Option<&'a Rc<str>> {
+        let pivot = self.name_of(release.steps.iter().find(|own| own.is_pivot)?)?;
+        let is_done = self.plan.steps.iter().take(self.done()).any(|step| step.name == *pivot);
+        (is_done && self.can_turn()).then_some(pivot)
+    }
+
     pub(crate) fn is_past_pivot(&self) -> bool {
         self.latest(&[EventKind::Pivoted]).is_some()
     }
@@ -173,8 +183,8 @@ impl RunHistory {
 
     /// The step at which the run has begun to wait, unless that is done.
     pub(crate) fn open_wait(&self) -> Option<&Rc<str>> {
-        use EventKind::{Done, Resumed, Waiting};
-        self.latest(&[Waiting, Done, Resumed]).filter(|event| event.kind == Waiting)?.step.as_ref()
+        use EventKind::{Done, Resumed, WaitReplaced, Waiting};
+        self.latest(&[Waiting, Done, Resumed, WaitReplaced]).filter(|event| event.kind == Waiting)?.step.as_ref()
     }
 
     /// Whether the timeout has ended the open wait.

@@ -76,7 +76,7 @@ impl Verb for ChangeRun {
         work.after_others()?;
         let has_changed = match (&self.action, found) {
             (RunAction::Signal(step, value), lane) => signal::store(work, self, lane, step, value),
-            (RunAction::Cancel, Some(lane)) if lane.closes.is_none() => cancel(work, lane, &self.id),
+            (RunAction::Cancel, Some(lane)) if lane.closes.is_none() => cancel(work, lane, self),
             (RunAction::Abandon, Some(lane)) if lane.closes.is_none() => abandon(work, lane, &self.plan),
             (RunAction::Retry, Some(lane)) => retry(work, lane),
             _ => Ok(false),
@@ -103,7 +103,8 @@ impl ChangeRun {
         let earlier = self.claimed(work, step);
         if earlier.is_none() {
             let claim = self.claim_name(step);
-            work.lock(&claim)?;
+            // An error may show the lock's name.
+            work.lock(&claim.replace('\n', "/").into())?;
             work.changes.started.push((claim, body.clone()));
         }
         Ok(earlier)
@@ -144,14 +145,15 @@ impl ChangeRun {
     }
 }
 
-fn cancel(work: &mut Work<'_>, lane: Box<Conversation>, id: &str) -> VerbResult<bool> {
-    let Some(run) = history::read(work, &lane)?.filter(|run| !run.is_damaged && run.history.can_turn()) else {
+fn cancel(work: &mut Work<'_>, lane: Box<Conversation>, call: &ChangeRun) -> VerbResult<bool> {
+    let Some(run) = history::read(work, &lane)? else { return Ok(false) };
+    if run.is_damaged || !run.history.can_turn() || run.history.added_pivot(&call.plan).is_some() {
         return Ok(false);
-    };
+    }
     end_backoff(work, &lane)?;
     let number = lane.number;
     let lane = work.require_conversation(number)?;
-    work.changes.notification.subjects.add(&cancel_subject(id));
+    work.changes.notification.subjects.add(&cancel_subject(&call.id));
     let cancelled = Event::new(EventKind::Cancelled, None, Some("The run was cancelled."));
     history::append(work, lane, &[cancelled], None)?;
     if let Some(step) = run.history.waiting_for() {
@@ -264,6 +266,7 @@ impl Verb for DefineSaga {
         work.queue(FIRST_QUEUE)?;
         if work.catalog.queue_of_kind(&self.name, true).is_ok() {
             releases::take_up(work, &self.name, &self.plan)?;
+            releases::wake_unknown_waits(work, &self.name, &self.plan)?;
         }
         let options =
             QueueOptions { retention: Some(true), poison_message_handling: Some(false), ..Default::default() };

@@ -133,7 +133,11 @@ impl RunEvent {
     fn of(event: &Event) -> Option<Self> {
         let outcome = match event.kind {
             EventKind::Started | EventKind::Ended => return None,
-            EventKind::UndoAdded | EventKind::Waiting | EventKind::Pivoted | EventKind::Retried => return None,
+            EventKind::UndoAdded
+            | EventKind::Waiting
+            | EventKind::Pivoted
+            | EventKind::Retried
+            | EventKind::WaitReplaced => return None,
             EventKind::Done | EventKind::Resumed => RunOutcome::Done,
             EventKind::Signalled => RunOutcome::Signalled,
             EventKind::TimedOut => RunOutcome::TimedOut,

@@ -137,3 +137,19 @@ async fn a_second_pivot_and_an_undo_from_the_pivot_on_are_refused(world: &World)
     }
     Ok(())
 }
+
+#[apply(scenario)]
+async fn a_pivot_that_a_release_adds_counts_for_a_run_that_has_done_that_step(world: &World) -> Result<()> {
+    world.server.answer("print", Answer::Postpone);
+    let old = world.steps(&world.tab().await?, &["a", "pay", "print"]).await?;
+    old.start(1, &()).deadline(world.clock.now() + HOUR / 2).await?;
+    assert_eq!(world.calls_after(0).await, ["a", "pay", "print"]);
+    old.stop().await;
+
+    world.server.answer("print", Answer::Refuse);
+    let new = checkout(world, &world.tab().await?).await?;
+    assert!(!new.cancel(1).await?);
+    assert_eq!(world.calls_after(7_200).await, ["print"]);
+    assert_eq!(run(&new).await.state, RunState::Stuck);
+    Ok(())
+}

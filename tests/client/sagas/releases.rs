@@ -2,6 +2,8 @@
 
 use super::support::*;
 
+const TIP: StepName<u32> = StepName::new("tip");
+
 /// Starts the run 1 with the steps a, b and c. It takes no step.
 async fn start(world: &World) -> Result<()> {
     let saga = world.saga().await?;
@@ -148,7 +150,6 @@ async fn a_renamed_step_keeps_its_keys_and_its_result(world: &World) -> Result<(
 
 #[apply(scenario)]
 async fn a_result_that_an_old_run_lacks_makes_it_stuck_unless_the_step_allows_for_that(world: &World) -> Result<()> {
-    const TIP: StepName<u32> = StepName::new("tip");
     let release = async |is_lenient: bool| {
         let saga = world.steps(&world.tab().await?, &["a"]).wait_for(TIP);
         let tip = async move |(), step: &StepContext| match step.result(TIP) {
@@ -167,5 +168,49 @@ async fn a_result_that_an_old_run_lacks_makes_it_stuck_unless_the_step_allows_fo
     let lenient = release(true).await?;
     assert!(lenient.retry(1).await?);
     assert_eq!(lenient.result(1).await?.state, RunState::Done);
+    Ok(())
+}
+
+/// The steps a, tip and b, in a new tab. The wait ends after an hour.
+async fn with_wait(world: &World) -> Result<Saga<()>> {
+    world.add(world.steps(&world.tab().await?, &["a"]).wait_for(TIP).timeout(HOUR).otherwise(0), "b").await
+}
+
+#[apply(scenario)]
+async fn a_run_at_a_removed_wait_is_stuck_only_without_a_tab_that_has_it_and_keeps_its_timeout(
+    world: &World,
+) -> Result<()> {
+    let old = with_wait(world).await?;
+    old.start(1, &()).await?;
+    assert_eq!(world.calls_after(600).await, ["a"]);
+    let new = world.steps(&world.tab().await?, &["a", "b"]).await?;
+    world.clock.advance(secs(600)).await;
+    assert_eq!(story(&run(&new).await), "Running: a Done");
+
+    old.stop().await;
+    world.steps(&world.tab().await?, &["a", "b"]).await?;
+    world.clock.advance(secs(600)).await;
+    assert_has(new.list().state(RunState::Stuck).await?.remove(0).last_error.unwrap(), "\"tip\"");
+
+    let restored = with_wait(world).await?;
+    assert!(world.calls_after(1_799).await.is_empty());
+    assert_eq!(story(&run(&restored).await), "Running: a Done");
+    world.clock.advance(secs(11)).await;
+    assert_eq!(run(&restored).await.state, RunState::Done);
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn a_function_that_replaces_a_wait_is_called_and_undone_like_any_step(world: &World) -> Result<()> {
+    let old = with_wait(world).await?;
+    old.start(1, &()).await?;
+    assert_eq!(world.calls_after(0).await, ["a"]);
+    old.stop().await;
+
+    world.server.answer_after("tip", secs(10), Answer::Accept);
+    let new = world.steps(&world.tab().await?, &["a", "tip", "b"]).await?;
+    assert_eq!(world.calls_after(1).await, ["tip"]);
+    assert!(new.cancel(1).await?);
+    assert_eq!(world.calls_after(7_200).await, ["undo tip", "undo a"]);
     Ok(())
 }

@@ -43,7 +43,8 @@ export type Endpoint = { conversationHandle: string; conversationId: string; isI
 export type EndpointFilter = { service?: string | undefined; state?: string | undefined; group?: string | undefined;
   conversationId?: string | undefined; createdBefore?: number | undefined };
 export type EventKind = "started" | "done" | "refused" | "unanswered" | "cancelled" | "expired" | "undoadded" |
-  "undone" | "abandoned" | "ended" | "waiting" | "signalled" | "resumed" | "timedout" | "pivoted" | "retried";
+  "undone" | "abandoned" | "ended" | "waiting" | "signalled" | "resumed" | "timedout" | "pivoted" | "retried" |
+  "waitreplaced";
 export type FailedCall = { run: string; step: string; isUndo: boolean };
 export type FailedFilter = { messageId?: string | undefined; failedQueue?: string | undefined;
   failedBefore?: number | undefined; limit?: number | undefined };

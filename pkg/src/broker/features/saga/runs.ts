@@ -17,7 +17,7 @@ import { follow } from "../watch-views.js";
 
 const STATES = ["running", "compensating", "stuck", "done", "undone", "abandoned"] as const;
 /** The events that a run's `history` leaves out. */
-const NOTES = ["started", "ended", "undoadded", "waiting", "pivoted", "retried"];
+const NOTES = ["started", "ended", "undoadded", "waiting", "pivoted", "retried", "waitreplaced"];
 
 /** With its input and results decoded. `isLenient`: the codec's error stands in for a body. */
 export async function runOf(
