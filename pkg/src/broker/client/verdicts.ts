@@ -18,7 +18,7 @@ export class Verdicts {
   }
 
   fail(raw: RawTransaction, message: unknown, error: unknown): void {
-    if (Array.isArray(message)) throw invalid("message", "must be one message or its id, not an array");
+    if (reading(() => Array.isArray(message))) throw invalid("message", "must be one message or its id, not an array");
     const id = typeof message === "string" ? message : reading(() => (message as Partial<Message> | null)?.messageId);
     if (typeof id !== "string") throw invalid("message", `must be a message or its id, not ${describe(message)}`);
     const [index, heldUp] = [this.#ids.indexOf(id), heldUpBy(raw, id)];
