@@ -134,6 +134,7 @@ inPage("a pending message has exactly its documented fields, in every state", as
     returned: false,
     expiresAt: null,
     timeToLive: null,
+    repeat: null,
   };
   const rows = await broker.pending("notes").toArray();
   const { dueAt } = rows[1];
@@ -420,6 +421,7 @@ inPage(
         returned: false,
         expiresAt: null,
         timeToLive: null,
+        repeat: null,
       },
     ]);
 

@@ -175,7 +175,7 @@ withOldDatabase("its messages can be waited for in every state, and get outcomes
 withOldDatabase("the build that wrote it can't open it afterwards, and leaves it unchanged", async (h, pb, t) => {
   await (await t.open()).close();
   const upgraded = await t.dump(t.name);
-  h.equal(upgraded.version, 8);
+  h.equal(upgraded.version, 9);
   // Such a build asks for its own version.
   h.patch(
     IDBFactory.prototype,
