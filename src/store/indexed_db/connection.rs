@@ -145,6 +145,9 @@ impl Connection {
 
     /// Has the connection replaced if a transaction failed because its server is gone. The `close` event may never come.
     pub(super) fn note_failure(&self, running: &Running) {
+        if let Some(read) = running.damaged_read.take() {
+            self.losses.damaged_read.replace(Some(read));
+        }
         let Some(exception) = running.transaction().error() else { return };
         if from_exception(exception.clone().into()).code() == ErrorCode::QuotaExceeded {
             self.was_full.set(true);

@@ -39,6 +39,12 @@ pub(crate) fn read_failure(error: &Error) -> Option<ReadFailure> {
     }
 }
 
+/// On SQLite, these are Chromium's errors for a `get` and a `getAll` that meet a damaged file.
+pub(super) fn may_be_damage(exception: &JsValue) -> bool {
+    let text = string(exception, "message");
+    text == "Unknown error" || text.starts_with("Corruption detected")
+}
+
 /// What an exception means. It goes along as the cause.
 pub(super) fn from_exception(exception: JsValue) -> Error {
     let name = string(&exception, "name");

@@ -43,6 +43,8 @@ pub(super) struct Losses {
     /// The doubtful places, each with the number of ticks for which it has failed.
     doubtful: RefCell<Vec<(StoreName, Key, u32)>>,
     pub(super) repeats: Cell<u32>,
+    /// For the next connection: see [`Connection::repair_file`].
+    pub(super) damaged_read: RefCell<Option<Read>>,
 }
 
 impl Connection {
@@ -67,6 +69,13 @@ impl Connection {
             self.check(store, key, 0).await?;
         }
         Ok(())
+    }
+
+    /// On SQLite, Chromium closes the connection whose read meets a damaged file. It repairs the file only if that
+    /// transaction has written nothing, so the next connection repeats the read alone.
+    pub(super) async fn repair_file(self: &Rc<Self>, Read(source, range, limit, direction): Read) -> Result<()> {
+        let session = IndexedDbSession::begin(Rc::clone(self), &[source.store()], Mode::ReadOnly)?;
+        session.get_range(source, &range, limit, direction).await.map(drop)
     }
 
     /// Reads the doubtful values again. Their transactions keep the watchdog ticking.

@@ -183,6 +183,11 @@ impl IndexedDbStore {
             ErrorCode::UpgradeBlocked => open::held(ErrorCode::StorageUnavailable, &self.name),
             _ => error,
         })?;
+        let damaged_read = self.connection.borrow().losses.damaged_read.take();
+        if let Some(read) = damaged_read {
+            // It is meant to fail.
+            _ = opened.repair_file(read).await;
+        }
         // If the store was closed meanwhile, dropping it closes it.
         if !self.closed.get() {
             self.connections.set(self.connections.get().saturating_add(1));

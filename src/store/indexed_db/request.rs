@@ -9,7 +9,7 @@ use js_sys::Array;
 use wasm_bindgen::prelude::*;
 use web_sys::{Event, IdbObjectStore, IdbRequest};
 
-use super::error::{from_exception, from_idb, is_loss, read_failure};
+use super::error::{from_exception, from_idb, is_loss, may_be_damage, read_failure};
 use super::lost::Read;
 use super::transaction::Running;
 use crate::base::error::Result;
@@ -200,9 +200,12 @@ impl Pending {
     fn fail(self) {
         let error = match self.request.error() {
             Ok(Some(exception)) if !is_loss(&exception) => {
+                let may_be_damage = may_be_damage(&exception);
                 let error = from_exception(exception.into());
                 if read_failure(&error).is_some() {
                     self.transaction.failed_read.replace(self.read);
+                } else if may_be_damage {
+                    self.transaction.damaged_read.replace(self.read);
                 }
                 error
             }

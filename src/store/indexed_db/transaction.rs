@@ -32,6 +32,8 @@ pub(super) struct Running {
     pub(super) silence: Cell<u32>,
     /// The read that has met a lost value.
     pub(super) failed_read: RefCell<Option<Read>>,
+    /// The read that has met a damaged database file.
+    pub(super) damaged_read: RefCell<Option<Read>>,
     /// Why it can't commit, or did not.
     failure: RefCell<Option<Error>>,
     outcome: RefCell<Option<oneshot::Sender<Result<()>>>>,
@@ -102,8 +104,8 @@ fn take(running: &RefCell<Vec<Rc<Running>>>, is_it: impl Fn(&Rc<Running>) -> boo
 impl Running {
     /// A transaction whose events are not followed.
     pub(super) fn new(transaction: IdbTransaction) -> Self {
-        let (committing, silence, failed_read, failure, outcome) = Default::default();
-        Self { transaction, committing, silence, failed_read, failure, outcome }
+        let (committing, silence, failed_read, damaged_read, failure, outcome) = Default::default();
+        Self { transaction, committing, silence, failed_read, damaged_read, failure, outcome }
     }
 
     pub(super) fn transaction(&self) -> &IdbTransaction {
