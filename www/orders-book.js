@@ -30,7 +30,8 @@ export const openBook = () => openBroker(DATABASE, { definitions: DEFINITIONS })
  * @param {() => void} told hears of each attempt that this tab makes
  */
 export function routeOrders(broker, tab, told) {
-  const http = httpTransport({ url: "./orders/in", headers: { "X-Tab": tab }, fetch: fetchAndNote });
+  // A table's orders don't depend on each other, so a refused one need not hold up the next.
+  const http = httpTransport({ url: "./orders/in", onRefused: "error-queue", headers: { "X-Tab": tab }, fetch: fetchAndNote });
   /** @type {typeof http} */
   const transport = {
     send(envelopes, context) {
