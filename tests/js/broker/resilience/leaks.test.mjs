@@ -16,7 +16,8 @@ function staysFlat(title, body, options = {}) {
     try {
       const sizes = await page.run(`async (h, pb) => {
         const sizes = await (${body})(h, pb, await import("/fixtures/resources.mjs"));
-        h.ok(sizes.at(-1) <= sizes[0] * 1.1, "the wasm memory grew by more than 10% after the first round: " + sizes);
+        // The peak depends on which tasks overlap, so any round may add one step of 256 KiB, which is 11%.
+        h.ok(sizes.at(-1) <= sizes[0] * 1.12, "the wasm memory grew by more than 12% after the first round: " + sizes);
         return sizes;
       }`);
       context.diagnostic(`wasm memory in KiB: ${sizes.map((bytes) => bytes / 1024).join(" ")}`);
