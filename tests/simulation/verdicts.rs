@@ -1,5 +1,7 @@
 //! A handler that fails single messages of its batch, and what its commit then does to the model.
 
+use std::collections::BTreeSet;
+
 use pocket_broker::engine::error::ErrorCode;
 use pocket_broker::engine::{FailureKind, Message, Next, Recovered, Report, Transaction};
 
@@ -28,6 +30,10 @@ impl Actor {
         else {
             panic!("a receive answers with messages")
         };
+        // A verdict names its message by id. The model reports an id that was received twice.
+        if batch.iter().map(|message| &message.message_id).collect::<BTreeSet<_>>().len() < batch.len() {
+            return done.to_vec();
+        }
         let further = Call::Commit(done[index + 1..].to_vec());
         let (mut steps, mut rest) = (Vec::new(), &batch[..]);
         while let [message, later @ ..] = rest {
