@@ -4,6 +4,7 @@ import puppeteer from "puppeteer-core";
 import { requireProgram } from "./programs.mjs";
 import { flagOf, store as storeOfRun } from "./stores.mjs";
 import { launchWebKit } from "./webkit.mjs";
+import "./older-chromium.mjs";
 
 // Node can spin for ever while it frees its handles after the last test. An explicit exit, after all other listeners, skips that.
 process.once("beforeExit", () => process.once("exit", () => process.exit()));
