@@ -8,6 +8,7 @@ use crate::model::Loss;
 use crate::rules::consume::Consume;
 use crate::rules::dependencies::link;
 use crate::rules::finish::{self, Results};
+use crate::rules::outcomes;
 use crate::rules::verdicts::Verdicts;
 use crate::verbs::Begun;
 use crate::work::{Addressee, Interrupt, Needs, Ran, ReadSet, ReserveShare, Stores, Then, Verb, VerbResult, Work};
@@ -112,6 +113,7 @@ impl Verb for Finish {
     fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
         for consume in &self.consumes {
             reads.want_endpoint(context, consume.side);
+            outcomes::prefetch(context, reads, consume);
         }
     }
 

@@ -14,6 +14,7 @@ use std::rc::Rc;
 
 use crate::base::BLUR;
 use crate::base::ids::text;
+use crate::context::Context;
 use crate::model::change_log::Changed;
 use crate::model::message::count;
 use crate::model::outcome::{Entry, OutcomeChange, OutcomeKeys};
@@ -21,9 +22,10 @@ use crate::model::{
     Catalog, Class, Conversation, Dependency, Due, MessageOutcome, MessageRef, NEVER, Number, OutcomeState,
     QueueDefinition, record,
 };
+use crate::rules::consume::Consume;
 use crate::rules::{change_log, lane_rows};
 use crate::store::{Change, StoreName};
-use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work, for_all};
+use crate::work::{Needs, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work, for_all};
 
 pub(crate) fn are_kept(work: &Work<'_>, queue: &str) -> bool {
     work.catalog.keeps_outcomes(queue)
@@ -87,6 +89,20 @@ pub(crate) fn set_for_row(
 pub(crate) fn unused(work: &mut Work<'_>, key: &Dependency) {
     if are_kept(work, &key.queue) {
         work.changes.note_outcome(OutcomeChange::Unused(key.clone()));
+    }
+}
+
+/// Requests what [`flush`] reads for the outcomes of received messages, which saves their commit a read phase.
+pub(crate) fn prefetch(context: &Context, reads: &mut ReadSet, consume: &Consume) {
+    let catalog = context.catalog();
+    let queue = context.endpoint_queues.get(consume.side).and_then(|number| catalog.queue_by_number(number));
+    let Some(keys) = queue.filter(|queue| queue.keep_outcomes > 0.0).map(|queue| OutcomeKeys(queue.number)) else {
+        return;
+    };
+    for id in &consume.ids {
+        reads.want_numbers();
+        reads.want(StoreName::Members, keys.due(None));
+        reads.want(StoreName::Members, keys.outcome(&text(*id)));
     }
 }
 
