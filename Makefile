@@ -123,7 +123,7 @@ git-package: build
 	cp -R pkg/dist pkg/wasm pkg/LICENSE-THIRD-PARTY .
 
 # Filters for the tests that run random seeds. The other tests of the simulations break the broker on purpose, which is slow.
-SEEDED := seeds brokers_receive relays_move dependents_wait sagas_end
+SEEDED := seeds brokers_receive relays_move dependents_wait sagas_end backlogs_drain
 ifeq ($(QUICK),1)
 # Clippy compiles the quick suite, which saves lint-rust a pass over the same code. Its output needs a folder of its own.
 test-native: export RUSTC_WORKSPACE_WRAPPER := clippy-driver

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use futures_util::future::{join, select};
+use futures_util::future::{LocalBoxFuture, join, select};
 
 use super::health::first_id;
 use super::phase::Event;
@@ -42,24 +42,38 @@ struct Settlement<'a> {
     refusal: Option<Error>,
 }
 
+/// Receives the reader's next messages, if it is polled together with a commit.
+pub(super) type Successor<'a> = LocalBoxFuture<'a, Option<Call>>;
+
 impl Activation {
-    /// Adds to `retries` what is to be tried next. With `may_receive`, the commit receives the reader's next messages.
-    /// Also returns the call's [`Handled::context`].
-    pub(super) async fn attempt(&self, call: &Call, retries: &mut Retries, may_receive: bool) -> (Ending, Value) {
+    /// Calls the handler. `None`: the batch is to be split first.
+    pub(super) async fn handle(&self, call: &Call) -> Option<Handled> {
         let attempts_left = self.attempts_left(call);
-        let is_batch = call.count() > 1;
-        let is_ready = !self.is_stopping() && call.tx.is_open();
+        if self.is_stopping() || !call.tx.is_open() {
+            return Some(Handled::unseen());
+        }
         // Any message of a batch may have crashed the tab, so the last attempt is made with one.
-        let is_too_risky = is_batch && attempts_left <= 1;
-        let Handled { result, evidence, context } = if !is_ready || is_too_risky {
-            Handled { result: Verdict::Unseen(None), evidence: Evidence::default(), context: Value::undefined() }
-        } else {
-            call.tx.begin_handling();
-            match &self.settings.owner {
-                Some(owner) => owner.attempt(self, call).await,
-                None => self.handler.handle(call, None, (attempts_left == 0).then_some(UNFINISHED)).await,
-            }
-        };
+        if call.count() > 1 && attempts_left <= 1 {
+            return None;
+        }
+        call.tx.begin_handling();
+        Some(match &self.settings.owner {
+            Some(owner) => owner.attempt(self, call).await,
+            None => self.handler.handle(call, None, (attempts_left == 0).then_some(UNFINISHED)).await,
+        })
+    }
+
+    /// Stores what [`Self::handle`] has returned, and adds to `retries` what is to be tried next. Also returns the call's
+    /// [`Handled::context`].
+    pub(super) async fn settle(
+        &self,
+        call: &Call,
+        handled: Option<Handled>,
+        retries: &mut Retries,
+        next: Option<Successor<'_>>,
+    ) -> (Ending, Value) {
+        let is_too_risky = handled.is_none();
+        let Handled { result, evidence, context } = handled.unwrap_or_else(Handled::unseen);
         if let Verdict::Interrupted(Some(error)) | Verdict::Unseen(Some(error)) = &result {
             self.report_and_pause(error);
         }
@@ -69,13 +83,13 @@ impl Activation {
         let mut settlement =
             Settlement { activation: self, call, evidence, context, stored: Stored::Nothing, refusal: None };
         let ending = match result {
-            Verdict::Done(failures) => settlement.commit(failures, retries, may_receive).await,
+            Verdict::Done(failures) => settlement.commit(failures, retries, next).await,
             Verdict::Failed(failed) => settlement.fail(*failed, retries).await,
             Verdict::Interrupted(_) => {
                 settlement.withdraw().await;
                 Ending::Deferred
             }
-            Verdict::Unseen(_) if is_ready && is_too_risky => {
+            Verdict::Unseen(_) if is_too_risky => {
                 settlement.evidence.assessment.applied = Some(0);
                 settlement.withdraw().await;
                 retries.split(&call.rows);
@@ -137,6 +151,12 @@ impl Activation {
     }
 }
 
+impl Handled {
+    fn unseen() -> Self {
+        Self { result: Verdict::Unseen(None), evidence: Evidence::default(), context: Value::undefined() }
+    }
+}
+
 impl Failed {
     /// Makes the commit count it.
     pub(crate) fn add_to(&self, tx: &Transaction, default: &Policy) -> Result<()> {
@@ -147,13 +167,17 @@ impl Failed {
 }
 
 impl Settlement<'_> {
-    async fn commit(&mut self, mut failures: Vec<Failed>, retries: &mut Retries, may_receive: bool) -> Ending {
+    async fn commit(
+        &mut self,
+        mut failures: Vec<Failed>,
+        retries: &mut Retries,
+        next: Option<Successor<'_>>,
+    ) -> Ending {
         let Self { activation, call, .. } = *self;
         let written = match self.add_failures(&mut failures) {
             Err(error) => Err(error),
             Ok(()) => {
-                let receives = may_receive && failures.is_empty();
-                let next = async { if receives { activation.receive_next(&call.tx).await } else { None } };
+                let next = async { next.filter(|_| failures.is_empty())?.await };
                 match join(self.store(None), next).await {
                     (Ok(_), next) => Ok(next),
                     (Err(error), _) => Err(error),

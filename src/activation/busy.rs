@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::Result;
+use crate::context::group_locks::cover::is_cover;
 use crate::model::{ReadyEntry, ready_index};
 use crate::rules::membership;
 use crate::runtime::core::Core;
@@ -18,6 +19,8 @@ use crate::work::{ChangeSet, Interrupt, ReadSet, VerbResult, Work, pass_over};
 pub(crate) async fn is_busy(core: &Rc<Core>, queue: &str, skipper: &Skipper, or_ready: bool) -> Result<bool> {
     let skipped = core.skips.count(skipper.number);
     let held = if or_ready && skipped == 0 { Vec::new() } else { core.locks.held_in_origin().await };
+    // Messages that are taken ahead have no locks of their own.
+    let or_ready = or_ready || held.iter().any(|name| is_cover(name));
     let look = |work: &mut Work<'_>| {
         let number = work.look_up(|catalog| catalog.queue(queue))?.number;
         if or_ready {

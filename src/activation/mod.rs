@@ -6,9 +6,11 @@
 //! | `pool`, `phase` | When to poll for messages, when to pause, and when the activation is idle |
 //! | `backlog`, `listing`, `index` | Which message is next while a destination is down |
 //! | `reader` | What a reader takes after an attempt: the next message, a retry, or half of a failed batch |
+//! | `ahead`, `pace` | When a reader takes the messages of many keys at once |
 //! | `attempt`, `health` | What is stored when a handler has ended, and what that says about its destination |
 //! | `backoff` | When a destination is down, and when it is probed. Routes use it too |
 
+mod ahead;
 mod attempt;
 mod backlog;
 pub(crate) mod backoff;
@@ -16,9 +18,12 @@ mod busy;
 pub(crate) mod health;
 mod index;
 mod listing;
+mod pace;
 mod phase;
 mod pool;
 mod reader;
+#[cfg(feature = "engine")]
+pub(crate) mod test_driver;
 
 pub(crate) use self::pool::Activation;
 

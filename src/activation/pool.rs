@@ -4,16 +4,19 @@ use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 
 use futures_channel::oneshot;
+use futures_util::FutureExt;
 use futures_util::future::select;
 
 use super::backlog::Backlog;
 use super::backoff::Backoffs;
 use super::busy::is_busy;
+use super::pace::Pace;
 use super::phase::{Activity, Event, Phase, State};
 use super::{Handler, Settings, SharedBroker};
 use crate::base::{Error, ErrorCode, Notifier, Result, doubled};
 use crate::model::{Notification, Thrown};
 use crate::runtime::core::Observer;
+use crate::runtime::lookahead::Lookahead;
 use crate::runtime::skipper::Skipper;
 use crate::verbs::ReceiveOptions;
 
@@ -33,6 +36,9 @@ pub(crate) struct Activation {
     pub(crate) backoffs: Rc<Backoffs>,
     pub(super) backlog: Backlog,
     pub(super) skipper: Skipper,
+    pub(super) pace: Pace,
+    /// The latest of any reader. While it lasts, no reader starts.
+    pub(super) lookahead: RefCell<Weak<Lookahead>>,
     /// The fraction by which the waits of messages are shortened. Those that failed together are woken by one storage transaction.
     pub(super) jitter: f64,
     pub(super) state: Cell<State>,
@@ -82,6 +88,8 @@ impl Activation {
                 handler,
                 backoffs,
                 backlog: Backlog::default(),
+                pace: Pace::default(),
+                lookahead: RefCell::default(),
                 state: Cell::default(),
                 single_receives: Cell::new(0),
                 handled: Cell::new(0),
@@ -176,7 +184,9 @@ impl Activation {
         let State { phase, readers, failures, is_drain, .. } = self.state.get();
         let host = &self.broker.core.host;
         let real = &host.pulse.timer;
+        let gone = self.lookahead.borrow().upgrade().map(|lookahead| lookahead.gone());
         let sleep = match phase {
+            Phase::Ready if let Some(gone) = gone => gone.map(drop).boxed_local(),
             Phase::Ready if readers < self.settings.max_readers => return self.poll().await,
             Phase::Listening => return self.listen().await,
             Phase::Waiting if !is_drain => {

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use super::ahead::Ahead;
 use super::attempt::Ending;
 use super::phase::{Activity, Event, Phase};
 use super::{Activation, Call};
@@ -100,7 +101,7 @@ impl Activation {
     }
 
     /// Makes a call of what a transaction has received. `None`: there is nothing for a handler, and the transaction is over.
-    async fn call(&self, tx: Rc<Transaction>, rows: Result<Vec<Rows>>) -> Result<Option<Call>> {
+    pub(super) async fn call(&self, tx: Rc<Transaction>, rows: Result<Vec<Rows>>) -> Result<Option<Call>> {
         if let Some(history) = rows.as_ref().ok().and_then(|rows| rows.first()?.history()) {
             for pause in &history.pauses {
                 self.backoffs.load_pause(&self.settings.queue, pause);
@@ -132,12 +133,20 @@ impl Activation {
 
     /// One reader. It goes on for as long as each commit brings it the next messages.
     async fn read(self: Rc<Self>, mut call: Call) {
+        let ahead = Ahead::default();
         loop {
             self.single_receives.set(self.single_receives.get().saturating_sub(1));
+            let (last, handled, is_quick) = self.handle_ahead(call, &ahead).await;
+            call = last;
+            let next = self.successor(&call.tx, &ahead, is_quick).await;
             let mut retries = Retries::default();
-            let (ending, context) = self.attempt(&call, &mut retries, true).await;
-            if let Err(error) = self.retry(retries, context).await {
-                self.report_and_pause(&Thrown::from(&error));
+            let (ending, context) = self.settle(&call, handled, &mut retries, next).await;
+            let mut all = ahead.settled().await;
+            all.push((retries, context));
+            for (retries, context) in all {
+                if let Err(error) = self.retry(retries, context).await {
+                    self.report_and_pause(&Thrown::from(&error));
+                }
             }
             self.release_group(&call.rows).await;
             let Ending::Successor(next) = ending else { break };
@@ -154,14 +163,21 @@ impl Activation {
         self.dispatch(Event::ReaderEnded);
     }
 
-    /// Receives in the storage transaction of a commit. After any kind of failure the pool chooses the next message instead.
-    pub(super) async fn receive_next(&self, committing: &Transaction) -> Option<Call> {
+    /// Whether a commit may bring the next messages. After any kind of failure the pool chooses them instead.
+    pub(super) fn may_go_on(&self) -> bool {
         let is_running = !matches!(self.state.get().phase, Phase::Stopping | Phase::Paused);
-        if self.settings.across_keys || !is_running || self.single_receives.get() > 0 || !self.backoffs.is_healthy() {
+        is_running && !self.settings.across_keys && self.single_receives.get() == 0 && self.backoffs.is_healthy()
+    }
+
+    /// Receives in the storage transaction of a commit.
+    pub(super) async fn receive_next(&self, committing: &Transaction) -> Option<Call> {
+        if !self.may_go_on() {
             return None;
         }
         let tx = self.begin().ok()?;
+        let began = self.real_time();
         let rows = tx.receive_after(committing, &self.settings.queue, Some(self.settings.top.into())).await;
+        self.pace.note_commit(self.real_time() - began);
         // The pool's own receive meets the same error, and knows what to do about it.
         Some(Call { is_announced: true, ..self.call(tx, rows).await.ok()?? })
     }
@@ -209,7 +225,8 @@ impl Activation {
                 }
                 Ok(Some(call)) => {
                     let earlier = if part.conversation.is_some() { earlier.clone() } else { Value::null() };
-                    self.attempt(&Call { earlier, ..call }, &mut retries, false).await.0
+                    let call = Call { earlier, ..call };
+                    self.settle(&call, self.handle(&call).await, &mut retries, None).await.0
                 }
                 // Another reader has it. Tabs would pass the whole batch back and forth, and never count its failure.
                 Ok(None) if part.conversation.is_some() => {

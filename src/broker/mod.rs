@@ -184,6 +184,7 @@ impl Broker {
     ///
     /// Like verbs and commits, it resolves only after the leases are released, so an immediate reload leaves none behind.
     pub async fn close(&self) {
+        self.core.end_lookaheads();
         self.staged.finish().await;
         if !self.closed.replace(true) {
             self.staged.close();
@@ -256,6 +257,7 @@ impl Execute for Broker {
         Box::pin(async move {
             self.check_open()?;
             verb.check(self.core.host.clock.now())?;
+            self.core.end_lookaheads();
             // Staged messages may need the definitions.
             if verb.downcast::<Define>().is_none() {
                 self.staged.before(&*verb).await?;
@@ -280,6 +282,7 @@ impl Query for Broker {
         Box::pin(async move {
             self.check_open()?;
             view.check(self.core.host.clock.now())?;
+            self.core.settle_lookaheads().await;
             self.staged.catch_up().await;
             let from = Viewpoint { tally: Some(&self.tally), position, extent, ..Viewpoint::committed(&self.core) };
             loop {

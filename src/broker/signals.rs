@@ -19,6 +19,9 @@ impl Broker {
             core.resume_running(&[]);
             core.resume_transmissions();
         }
+        if notification.cancelled || !notification.enqueued.is_empty() {
+            core.end_lookaheads();
+        }
         if notification.is_of_commit() {
             core.note_other_context(&notification.queues);
             core.wake.notify(&notification.queues, notification.subjects.names());

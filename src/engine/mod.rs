@@ -5,6 +5,7 @@ mod calls;
 
 pub use self::audit::audit;
 pub use self::calls::SendOptions;
+pub use crate::activation::test_driver::{TestActivation, TestHandler};
 pub use crate::base::circuit_breaker::BreakerState;
 pub use crate::base::{body, clock, error, ids};
 pub use crate::broker::{Broker, LOCK_TIMEOUT};

@@ -90,6 +90,12 @@ pub(crate) fn correct(work: &mut Work<'_>, id: EndpointId, order: u64) -> VerbRe
     Ok(())
 }
 
+/// Whether an earlier commit of this storage transaction has taken an endpoint's last row. Its entry stays until the flush.
+fn is_emptied(work: &Work<'_>, id: EndpointId) -> bool {
+    let cached = work.changes.conversations.get(&id.conversation).filter(|cached| cached.dirty && !work.is_dry_run());
+    cached.and_then(|cached| cached.current.as_ref()?.side(id.role)).is_some_and(|side| side.unread == 0)
+}
+
 /// Iterates over a queue's ready-index entries, page by page, skipping unreadable ones.
 #[derive(Debug, Default)]
 pub(crate) struct ReceiveOrder {
@@ -174,7 +180,7 @@ impl ReceiveOrder {
         loop {
             self.read_on(work)?;
             let Some(entry) = self.walk.entries.pop_front() else { return Ok(None) };
-            if self.only_new && work.holds(&entry.group) {
+            if (self.only_new && work.holds(&entry.group)) || is_emptied(work, entry.side) {
                 continue;
             }
             self.open.push(entry.clone());
@@ -233,7 +239,7 @@ impl ReceiveOrder {
     }
 
     fn is_available(&self, work: &Work<'_>, entry: &ReadyEntry) -> bool {
-        work.is_free(&entry.group) && !self.is_skipped(work, entry)
+        !is_emptied(work, entry.side) && work.is_free(&entry.group) && !self.is_skipped(work, entry)
     }
 
     /// Moves an entry to its exact order. A dry run cannot write, so it records the correction for the start of the attempt.
@@ -301,6 +307,19 @@ impl ReceiveOrder {
             // No more than is missing, so that the cache can hold it all.
             self.read_page(work, u32::try_from(wanted + 1 - free).unwrap_or(u32::MAX).max(PAGE))?;
         }
+    }
+
+    /// Reads the entries, the records and the first runs of so many endpoints, in one phase each.
+    pub(crate) fn read_lanes(mut self, work: &mut Work<'_>, lanes: usize) -> VerbResult<Self> {
+        self.read_free(work, count(lanes))?;
+        let free = self.walk.entries.iter().filter(|entry| self.is_available(work, entry));
+        let sides: Vec<_> = free.take(lanes).map(|entry| entry.side).collect();
+        work.need(sides.iter().map(|side| side.conversation), [])?;
+        for_all(sides.into_iter(), &mut |side| match work.conversation(side.conversation)? {
+            Some(lane) => first_order(work, &lane, side).map(drop),
+            None => Ok(()),
+        })?;
+        Ok(self)
     }
 
     /// Requests what [`Self::next`] needs for the entries that have the next `rows` rows, so that they share read phases.

@@ -55,7 +55,7 @@ pub(crate) struct Attempts {
     first: RefCell<LiteMap<u32, EndpointId>>,
     /// The endpoints in which it has marked rows as in flight, and the number that identifies it there.
     marked: RefCell<Vec<EndpointId>>,
-    pub(crate) reader: u64,
+    pub(crate) reader: Cell<u64>,
     has_lanes: Cell<bool>,
     /// How the start of an attempt is counted.
     pub(crate) start: Cell<Attempt>,
@@ -91,7 +91,7 @@ impl Attempts {
         Self {
             first: RefCell::default(),
             marked: RefCell::default(),
-            reader,
+            reader: Cell::new(reader),
             has_lanes: Cell::new(false),
             start: Cell::new(Attempt::Begun),
             assessment: RefCell::default(),
@@ -144,7 +144,7 @@ impl Attempts {
             }
             let counted = self.count_begin(work, side)?;
             if counted.is_none_or(|counted| !counted.is_poison) {
-                removal::mark_received(work, consumes, &reader.changes.taken, self.reader)?;
+                removal::mark_received(work, consumes, &reader.changes.taken, self.reader.get())?;
             }
             Ok(counted)
         };
@@ -196,7 +196,7 @@ impl Attempts {
 
     /// Stores the highest progress in the background. Reports that come meanwhile share the next commit.
     pub(crate) fn progress(&self, core: &Rc<Core>, amount: f64) {
-        let (core, reported, reader) = (Rc::clone(core), Rc::clone(&self.progress), self.reader);
+        let (core, reported, reader) = (Rc::clone(core), Rc::clone(&self.progress), self.reader.get());
         if !reported.is_needed.get() || !amount.is_finite() || amount <= reported.highest.get() {
             return;
         }
@@ -236,7 +236,7 @@ impl Attempts {
     /// The endpoints that carry the count of an attempt, and the marks.
     pub(crate) fn current(&self) -> (Vec<EndpointId>, Marks) {
         let marks = Marks {
-            reader: self.reader,
+            reader: self.reader.get(),
             sides: self.marked.borrow().clone(),
             applied: self.assessment.borrow().applied,
             skipped: self.skipped.get(),

@@ -8,6 +8,7 @@ use futures_channel::oneshot;
 use crate::base::{Error, ErrorCode, Value};
 use crate::context::lease;
 use crate::model::{Catalog, Counts, Tally};
+use crate::rules::poison::{Attempt, EndAttempt};
 use crate::rules::retention;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
@@ -130,8 +131,9 @@ async fn run_verbs(
         }
         // So does the release of a dependent, which changes its node.
         is_index_usable &= driver.changes.members.is_empty();
-        if let (Ok(_), Some(Commit { .. }), Purpose::CommitOf(transaction)) =
-            (&result, command.verb.downcast(), command.purpose)
+        let gives_back = matches!(command.verb.downcast(), Some(EndAttempt { attempt: Attempt::Unused, .. }));
+        if let (Ok(_), Purpose::CommitOf(transaction)) = (&result, command.purpose)
+            && (gives_back || command.verb.downcast::<Commit>().is_some())
         {
             locks.set_committing(transaction);
         }

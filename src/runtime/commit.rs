@@ -23,6 +23,7 @@ use crate::model::Tally;
 use crate::runtime::batch::{Cancelled, Command, Done, DroppedRows};
 use crate::runtime::call::{Calling, calling};
 use crate::runtime::core::Core;
+use crate::verbs::receive_ahead::ReceiveAhead;
 use crate::verbs::{Poll, Which};
 use crate::work::{Purpose, Ran, Verb, VerbResult};
 
@@ -138,6 +139,20 @@ impl Core {
         self.commit(verb, Purpose::Commit, 0, None, None).map(|ran| Ok(ran?.output)).boxed_local()
     }
 
+    /// Queues the verb that ends what `holder` has received, before the verbs that wait.
+    pub(super) fn commit_first(
+        self: &Rc<Self>,
+        verb: Rc<dyn Verb>,
+        holder: u64,
+    ) -> impl Future<Output = VerbResult<Ran>> + use<> {
+        let later = self.commits.waiting.take();
+        let committed = self.commit(verb, Purpose::CommitOf(holder), 0, None, None);
+        for command in later {
+            self.commits.waiting.borrow_mut().push_back(command);
+        }
+        committed
+    }
+
     /// Resolves once nothing waits to be committed.
     pub(crate) async fn idle(&self) {
         if self.commits.running.get() {
@@ -155,7 +170,13 @@ impl Core {
     async fn commit_waiting(self: Rc<Self>) {
         while let Some(batch) = self.commits.next_batch() {
             let has_readers = batch.last().is_some_and(Command::is_successor);
+            let aheads = batch.iter().filter_map(|command| command.verb.downcast::<ReceiveAhead>());
+            let all_handled: Vec<_> = aheads.filter_map(|ahead| ahead.handled.take()).collect();
             self.commit_or_split(batch).await;
+            for handled in all_handled {
+                // The sender is only ever dropped.
+                let _ = handled.await;
+            }
             // Other readers are waiting. If these finish at once, they join them instead of taking turns with them for good.
             if has_readers && self.commits.has_successor() {
                 self.next_task().await;

@@ -8,7 +8,7 @@ use crate::context::group_locks::Assumed;
 use crate::model::{Catalog, Notification};
 use crate::runtime::batch::{Command, Done};
 use crate::runtime::core::Core;
-use crate::runtime::forecast::{lock_ahead, lock_further};
+use crate::runtime::forecast::lock_ahead;
 use crate::runtime::{reserve, sweeper};
 use crate::store::{Mode, StoreName, Tx, transact};
 use crate::work::{ChangeSet, Interrupt, Purpose, Stores};
@@ -87,7 +87,6 @@ impl Core {
             let verbs: Vec<_> = batch.iter().map(|command| (&*command.verb, command.call)).collect();
             forecasts = lock_ahead(self, &verbs).await;
         }
-        let _further = lock_further(self, forecasts.iter().flat_map(|forecast| forecast.next_groups.clone()).collect());
 
         let mut restarts = Restarts::default();
         loop {

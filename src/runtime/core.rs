@@ -15,6 +15,7 @@ use crate::model::{CONVERSATIONS, Counts, Critical, Loss, Notification, Number, 
 use crate::rules::definitions::load;
 use crate::runtime::commit::GroupCommit;
 use crate::runtime::leaving::Leaving;
+use crate::runtime::lookahead::Lookaheads;
 use crate::runtime::poller::{Poller, first_due};
 use crate::runtime::ports::{DelayedBackend, Router};
 use crate::runtime::reserve::Reserve;
@@ -55,6 +56,9 @@ pub(crate) struct Core {
     claim: RefCell<Weak<Notifier>>,
     pub(super) leaving: Leaving,
     pub(super) ways: Ways,
+    pub(super) lookaheads: Lookaheads,
+    /// Counts the views and the calls on transactions.
+    pub(crate) reads: Cell<u64>,
     pub(super) reserve: Reserve,
     pub(super) upgrade: Upgrade,
     pub(crate) poller: Poller,
@@ -113,6 +117,8 @@ impl Core {
             claim: RefCell::default(),
             leaving: Leaving::default(),
             ways: Ways::default(),
+            lookaheads: Lookaheads::default(),
+            reads: Cell::new(0),
             reserve: Reserve::default(),
             upgrade,
             poller: Poller::default(),

@@ -59,35 +59,23 @@ pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&dyn Verb, u64)]) -> Vec<F
     forecasts
 }
 
-/// While a storage transaction runs, requests the locks for the one after it. They are released in the task after the
-/// result is dropped, so only readers whose handlers finish at once get them, and no group waits for a slow handler.
-pub(crate) fn lock_further(core: &Rc<Core>, groups: Vec<Rc<str>>) -> Option<oneshot::Sender<()>> {
-    let is_useful = !groups.is_empty() && matches!(core.host.sharing, Sharing::Locks(_));
-    let next_task = core.commits.next_task.get().filter(|_| is_useful).cloned()?;
-    let ((running, ended), this) = (oneshot::channel(), Rc::clone(core));
-    let hold = async move {
-        let locking = this.locking();
-        this.locks.request_all(groups.into_iter().map(|group| (group, locking.call)).collect()).await;
-        // The sender is only ever dropped.
-        let _ = ended.await;
-        next_task().await;
-    };
-    (core.host.spawn)(hold.boxed_local());
-    Some(running)
-}
-
 /// While a handler has a batch across keys, requests the locks of the next batch, because a hundred Web Locks take
-/// tens of milliseconds. They are released as by [`lock_further`], or after [`AHEAD`].
+/// tens of milliseconds. They are released in the task after the result is dropped, or after [`AHEAD`].
 pub(crate) fn lock_next_batch(core: &Rc<Core>, queue: &str) -> Option<oneshot::Sender<()>> {
-    let groups = Some(core.heads.predict_groups(core.catalog().queues.get(queue)?.number));
-    let groups = groups.filter(|groups| groups.len() >= MANY)?;
+    let groups = core.heads.predict_groups(core.catalog().queues.get(queue)?.number);
+    if groups.len() < MANY || !matches!(core.host.sharing, Sharing::Locks(_)) || core.commits.next_task.get().is_none()
+    {
+        return None;
+    }
     let ((running, ended), this) = (oneshot::channel(), Rc::clone(core));
     let hold = async move {
         // The handler sends its request first.
         this.next_task().await;
-        if let Some(_locks) = lock_further(&this, groups) {
-            select(ended, this.host.pulse.timer.sleep(AHEAD)).await;
-        }
+        let locking = this.locking();
+        let kept = this.host.pulse.timer.sleep(AHEAD);
+        this.locks.request_all(groups.into_iter().map(|group| (group, locking.call)).collect()).await;
+        select(ended, kept).await;
+        this.next_task().await;
     };
     (core.host.spawn)(hold.boxed_local());
     Some(running)

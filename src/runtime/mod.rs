@@ -6,6 +6,7 @@
 //! | A commit | [`commit`] queues the verbs and retries, [`batch`] runs them together, and [`driver`] runs one |
 //! | A view | [`view`] reads it, from the committed state or from a preview |
 //! | Fewer requests | `forecast` requests locks ahead, and `range_deletes` joins deletes |
+//! | Quick handlers | [`lookahead`] takes the messages of many keys at once, and `right_of_way` leaves them to one context |
 //! | Waiting | [`poller`] sleeps until something is due, and [`wait_for`] until a message may have arrived |
 //! | A failed poll | [`poller`] picks one of the [`breakers`] |
 //! | A holder that has stopped | [`takeover`] steals its lock when its [`heartbeat`] ends. The time limit is in `context::lease` |
@@ -27,6 +28,7 @@ pub(crate) mod election;
 mod forecast;
 pub(crate) mod heartbeat;
 mod leaving;
+pub(crate) mod lookahead;
 mod poll;
 pub(crate) mod poller;
 pub(crate) mod ports;

@@ -24,6 +24,7 @@ pub(crate) mod move_conversation;
 pub(crate) mod pending;
 pub(crate) mod poll;
 pub(crate) mod receive;
+pub(crate) mod receive_ahead;
 pub(crate) mod receive_batch;
 pub(crate) mod receive_next;
 mod receive_selection;

@@ -166,27 +166,38 @@ impl Receive {
     /// Reads ready rows. The conversations of a group come by descending priority; in each,
     /// DialogTimers come first, then the Error, then the rest by sequence number.
     pub(super) fn read(&self, work: &mut Work<'_>) -> VerbResult<Received> {
-        let Self { queue: name, options, span, attach } = self;
+        let Self { queue: name, options, span, .. } = self;
         work.after_others()?;
         let queue = find_queue(work, name, options)?;
         let mut received = select_rows(work, &queue, options, span)?;
-        if options.activated {
-            add_history(work, &queue, &mut received)?;
-            add_precedents(work, &queue, &mut received)?;
+        self.complete(work, &queue, &mut received)?;
+        Ok(received)
+    }
+
+    /// Adds what a handler gets with its rows.
+    pub(super) fn complete(
+        &self,
+        work: &mut Work<'_>,
+        queue: &QueueDefinition,
+        received: &mut Received,
+    ) -> VerbResult<()> {
+        if self.options.activated {
+            add_history(work, queue, received)?;
+            add_precedents(work, queue, received)?;
         }
         if queue.is_saga
-            && let Some(attach) = attach
+            && let Some(attach) = self.attach
             && let (Some(rows), Some(consume)) = (received.rows.first_mut(), received.consumes.first())
         {
             let lane = work.require_conversation(consume.side.conversation)?;
             rows.attachment = attach(work, &lane)?;
         }
-        Ok(received)
+        Ok(())
     }
 }
 
 /// The queue to receive from, unless it is off for this caller.
-fn find_queue(work: &mut Work<'_>, name: &str, options: &ReceiveOptions) -> VerbResult<QueueDefinition> {
+pub(super) fn find_queue(work: &mut Work<'_>, name: &str, options: &ReceiveOptions) -> VerbResult<QueueDefinition> {
     let queue = match (name, &options.conversation) {
         ("", Some(handle)) => own_queue(work, handle)?,
         _ => work.look_up(|catalog| catalog.queue(name))?,

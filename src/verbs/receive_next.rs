@@ -77,8 +77,6 @@ pub(crate) struct Forecast {
     pub(crate) candidates: Vec<Candidate>,
     /// The endpoints after those, if their records are read now so that the next storage transactions need not wait for reads.
     later: Vec<Candidate>,
-    /// The groups that the storage transaction after this one will probably need, if as many readers change groups again.
-    pub(crate) next_groups: Vec<Rc<str>>,
     /// How many entries the ready index must have cached for the storage transaction after this one.
     entries: usize,
 }
@@ -121,10 +119,8 @@ impl Forecast {
         candidates.extend(ranked.by_ref().take(readers));
         let has_new = candidates.iter().any(|candidate| !context.runs.has(candidate.side));
         let mut later: Vec<Candidate> = ranked.collect();
-        let new = candidates.iter().filter(|candidate| consumes.iter().all(|consume| consume.side != candidate.side));
-        let next_groups = later.iter().take(new.count()).map(|candidate| Rc::clone(&candidate.group)).collect();
         later.truncate(if has_new { LATER } else { 0 });
-        Self { queue, entries: skipped + candidates.len() + 2 * readers + LATER, candidates, later, next_groups }
+        Self { queue, entries: skipped + candidates.len() + 2 * readers + LATER, candidates, later }
     }
 
     /// Requests the candidates' records, so that they are read together with those of the commits.

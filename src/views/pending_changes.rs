@@ -10,6 +10,7 @@ use num_traits::ToPrimitive;
 use super::pending::{PendingQuery, pending};
 use super::{Extent, View, Viewpoint, waits};
 use crate::base::Result;
+use crate::context::group_locks::cover::COVERED;
 use crate::model::change_log::Changed;
 use crate::model::message::ABOVE_ALL_ROWS;
 use crate::model::record::float;
@@ -39,11 +40,11 @@ impl PendingChanges {
     /// What to pass as `since` to the next call.
     pub fn version(&self) -> Vec<f64> {
         let Some(log) = self.log else { return Vec::new() };
-        // A lock ends without a commit when its tab dies, so these messages are always read again.
+        // A lock ends without a commit when its tab dies, or follows a cover without one. So these messages are always read again.
         let locked = self.rows.iter().filter_map(|row| match row.obstacles() {
             Some(obstacles) if obstacles.is_leased => Some(locked(row.place.source, None)),
             Some(obstacles) if obstacles.awaits_turn => Some(locked(row.place.source, row.place.row)),
-            _ => row.is_running().then(|| locked(row.place.source, row.place.row)),
+            _ => (row.is_running() || row.reader >= COVERED).then(|| locked(row.place.source, row.place.row)),
         });
         let mut locked: Vec<_> = locked.collect();
         locked.dedup();

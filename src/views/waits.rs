@@ -94,8 +94,10 @@ fn failures_on_hold(work: &mut Work<'_>, messages: &[PendingMessage]) -> VerbRes
 }
 
 /// A tab that dies leaves its marks behind, so a marked message is running only while its group is held.
+/// A cover does not count, because the message may only be taken ahead.
 pub(super) async fn confirm_running(core: &Core, messages: &mut [PendingMessage]) {
-    let is_here = |message: &PendingMessage| message.group.as_ref().is_some_and(|group| core.locks.is_held_here(group));
+    let is_own = |group: &Rc<str>| core.locks.is_held_here(group) && !core.locks.is_covered(group);
+    let is_here = |message: &PendingMessage| message.group.as_ref().is_some_and(is_own);
     // A lease outlives its tab, so it can hold up a message that has no mark.
     let has_leases = matches!(core.host.sharing, Sharing::Leases);
     let awaits_turn = |message: &PendingMessage| message.obstacles().is_some_and(|obstacles| obstacles.awaits_turn);

@@ -2,9 +2,11 @@
 
 use std::rc::Rc;
 
+use crate::base::{Decoded, EndpointId};
+use crate::context::group_locks::cover::cover_of;
 use crate::context::group_locks::{Caller, Claim};
 use crate::context::lease;
-use crate::model::Loss;
+use crate::model::{Conversation, Loss};
 use crate::store::{Change, StoreName};
 use crate::work::interrupt::{Interrupt, VerbResult};
 use crate::work::{Purpose, Work};
@@ -51,25 +53,36 @@ impl Work<'_> {
         if let Purpose::CommitOf(transaction) = self.purpose {
             return Ok(self.context.locks.claim_for_commit(group, transaction));
         }
+        let locks = &self.context.locks;
+        if let Some(cover) = self.cover(group)
+            && !granted(locks.claim(&cover, Caller { call: self.call, transaction: None }, self.now), &cover)?
+        {
+            return Ok(false);
+        }
         let claim = match self.purpose {
-            Purpose::Successor(transaction) if self.may_inherit(group) => {
-                self.context.locks.inherit(group, transaction, self.now)
-            }
-            _ => self.context.locks.claim(group, self.caller(), self.now),
+            Purpose::Successor(transaction) if self.may_inherit(group) => locks.inherit(group, transaction, self.now),
+            _ => locks.claim(group, self.caller(), self.now),
         };
-        match claim {
-            Claim::Granted => Ok(true),
-            Claim::Held => Ok(false),
-            Claim::NeedsLock => Err(Interrupt::NeedsLock(Rc::clone(group).into())),
+        granted(claim, group)
+    }
+
+    /// The cover that the mark of a lane names, unless the caller has its group. The verb has read the lane already.
+    fn cover(&self, group: &str) -> Option<Rc<str>> {
+        let EndpointId { conversation: number, role } = Decoded::parse(group).filter(|_| !self.holds(group))?.side;
+        let cover = |lane: &Conversation| cover_of(lane.side(role)?.attempt_counts.in_flight.reader);
+        match self.reads.stored(number).filter(|_| self.is_dry_run()) {
+            Some(record) => cover(&*Conversation::from_record(number, record).ok()?),
+            None => cover(self.changes.conversations.get(&number)?.current.as_ref()?),
         }
     }
 
     /// Whether it is certain that no transaction holds the group. A transaction's commit can't ask for a lock, and a
-    /// call asks only once: a group that it had no reason to ask for then has got a reader since.
+    /// call asks only once: a group that it had no reason to ask for then has got a reader since. A covered one
+    /// is worth asking for, because its message is given back.
     pub(crate) fn is_abandoned(&self, group: &Rc<str>) -> VerbResult<bool> {
         let locks = &self.context.locks;
-        let may_ask = self.purpose == Purpose::Commit && (locks.is_held_here(group) || !locks.has_requested(self.call));
-        Ok(may_ask && self.try_lock(group)?)
+        let may_ask = || locks.is_held_here(group) || !locks.has_requested(self.call) || self.cover(group).is_some();
+        Ok(self.purpose == Purpose::Commit && may_ask() && self.try_lock(group)?)
     }
 
     /// In a transaction's commit: deletes its leases, and refuses the commit if one is missing or was taken over.
@@ -118,5 +131,13 @@ impl Work<'_> {
             }
         };
         Caller { call: self.call, transaction }
+    }
+}
+
+fn granted(claim: Claim, lock: &Rc<str>) -> VerbResult<bool> {
+    match claim {
+        Claim::Granted => Ok(true),
+        Claim::Held => Ok(false),
+        Claim::NeedsLock => Err(Interrupt::NeedsLock(Rc::clone(lock).into())),
     }
 }

@@ -13,6 +13,7 @@
 
 mod accounts;
 mod actor;
+mod backlog;
 mod calls;
 mod custom_store;
 mod deploys;

@@ -9,6 +9,7 @@
 //!
 //! A commit must not rely on these locks, because a frozen tab may have lost them. See `rules::consume`.
 
+pub(crate) mod cover;
 pub(crate) mod origin;
 mod reservation;
 mod succession;
@@ -58,6 +59,8 @@ struct Holders {
     since: Instant,
     /// A lease for it is stored.
     has_lease: bool,
+    /// Only a [`cover`] keeps other contexts out.
+    is_covered: bool,
     /// Who gets the group when `transaction` is released: the committing transaction that it follows, or a reservation.
     predecessor: Option<u64>,
     /// When the first transaction claimed the group, by the broker's clock, and how many have inherited it since.

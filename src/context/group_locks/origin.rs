@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use futures_channel::oneshot;
 
+use super::cover::is_cover;
 use super::{Assumed, GroupLocks, Holders};
 use crate::base::{Instant, Result, join_all};
 use crate::context::lease::{Holding, LIFE};
@@ -51,7 +52,12 @@ impl GroupLocks {
     async fn try_acquire(&self, group: &Rc<str>) -> Option<Holders> {
         let (mut guard, mut has_lease, number) = (None, false, self.next_number());
         if let Sharing::Locks(origin) = &self.sharing {
-            guard = Some(origin.try_lock(group).await?).filter(|guard| !guard.is::<NoLock>());
+            let granted = if is_cover(group) {
+                self.wait_for_cover(&**origin, group).await
+            } else {
+                origin.try_lock(group).await
+            };
+            guard = Some(granted?).filter(|guard| !guard.is::<NoLock>());
         }
         if let (None, Some(leases)) = (&guard, &self.leases) {
             match leases.take(group, number).await {
@@ -122,7 +128,7 @@ impl GroupLocks {
         }
     }
 
-    fn note_granted(&self, group: &Rc<str>, call: u64, new: Holders) {
+    pub(super) fn note_granted(&self, group: &Rc<str>, call: u64, new: Holders) {
         self.takeovers.cancel(group);
         let mut groups = self.groups.borrow_mut();
         groups.change(Rc::clone(group), |holders| {

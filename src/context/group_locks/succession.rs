@@ -34,6 +34,11 @@ impl GroupLocks {
 
     /// Gives the group of a committing transaction to `successor`. `NeedsLock`: it has to be released and requested again.
     pub(crate) fn inherit(&self, group: &Rc<str>, successor: u64, now: Instant) -> Claim {
+        if self.is_covered(group) { Claim::NeedsLock } else { self.pass_on(group, successor, now) }
+    }
+
+    /// [`Self::inherit`], also if the group is covered.
+    pub(super) fn pass_on(&self, group: &Rc<str>, successor: u64, now: Instant) -> Claim {
         let mut groups = self.groups.borrow_mut();
         // The commit deletes a lease.
         let holders = groups.get_mut(&**group).filter(|holders| !holders.has_lease);

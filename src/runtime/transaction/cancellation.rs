@@ -54,7 +54,7 @@ impl Transaction {
         if !is_marked {
             self.attempts.note_marks(&received);
         }
-        let verb = SetWaiting { reader: self.attempts.reader, received, is_waiting, is_marked };
+        let verb = SetWaiting { reader: self.attempts.reader.get(), received, is_waiting, is_marked };
         let Err(error) = self.core.commit_own(verb).await else {
             return Ok(());
         };

@@ -225,6 +225,7 @@ impl Transaction {
         // A suspension during the commit has released its groups.
         if is_full && self.stays_open_when_full.get() && self.core.locks.holds_any(self.number) {
             self.phase.set(Phase::Open);
+            self.uncover();
         }
         self.is_open()
     }
@@ -262,6 +263,7 @@ impl Transaction {
         }
         self.attempts.withdraw(&self.core, Attempt::Withdrawn);
         self.core.locks.release(self.number);
+        drop(self.lookahead.take());
         self.ended.notify();
         for waiter in self.waiting.take() {
             _ = waiter.send(());

@@ -8,6 +8,7 @@
 //! The commit runs all verbs again in one read-write storage transaction, which rechecks every precondition. A group is
 //! held from the first call that needs it until the transaction ends. A call that fails leaves no change and no lock.
 
+mod ahead;
 mod batches;
 mod cancellation;
 mod circumstances;
@@ -46,6 +47,7 @@ use crate::runtime::attempts::{Attempts, lock_next_ready};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Execute, with_groups};
 use crate::runtime::core::Core;
+use crate::runtime::lookahead::Lookahead;
 use crate::runtime::staged::Staged;
 use crate::runtime::wait_for::wait_for;
 use crate::verbs::RetainedRead;
@@ -99,6 +101,8 @@ pub struct Transaction {
     batch: RefCell<Vec<Consume>>,
     /// Dropping it releases the locks that were requested for the next batch.
     next_locks: Cell<Option<oneshot::Sender<()>>>,
+    /// Its cover keeps other contexts from the group of the first messages.
+    lookahead: Cell<Option<Rc<Lookahead>>>,
     /// It has received messages that no handler has had before. Only a successor knows.
     is_first_attempt: Cell<bool>,
     /// When a reader's handler got its messages, in real time.
@@ -192,6 +196,7 @@ impl Transaction {
             cancellable: RefCell::default(),
             batch: RefCell::default(),
             next_locks: Cell::default(),
+            lookahead: Cell::default(),
             is_first_attempt: Cell::new(false),
             handling_since: Cell::new(None),
             stays_open_when_full: Cell::new(false),
@@ -257,7 +262,7 @@ impl Transaction {
     /// The number by which it marks rows as in flight. No transaction of another context has the same.
     #[cfg(target_arch = "wasm32")]
     pub(crate) fn reader(&self) -> u64 {
-        self.attempts.reader
+        self.attempts.reader.get()
     }
 
     /// Whether it has received from a lane.
@@ -282,6 +287,9 @@ impl Transaction {
         let next = verb.downcast::<ReceiveNext>();
         let queue = receive.or(next.map(|next| &next.receive)).map(|receive| &receive.queue);
         let mut state = self.borrow_state().await?;
+        if next.is_none() && !receive.is_some_and(|receive| receive.options.activated) {
+            self.core.settle_lookaheads().await;
+        }
         // New messages take their place at the commit, which catches up too.
         if verb.addressees().is_empty() {
             self.staged.catch_up().await;

@@ -58,7 +58,7 @@ impl Transaction {
     pub(crate) fn require_mark(&self) {
         if self.is_marked() {
             let received = self.cancellable.borrow().clone();
-            let check = SetWaiting { reader: self.attempts.reader, received, is_waiting: false, is_marked: true };
+            let check = SetWaiting { reader: self.attempts.reader.get(), received, is_waiting: false, is_marked: true };
             self.amendments.first.get_or_init(|| Rc::new(check));
         }
     }

@@ -33,6 +33,8 @@ impl Transaction {
     /// Waits for its earlier calls.
     pub(crate) async fn preview(&self) -> Result<Preview<'_>> {
         let state = self.borrow_state().await?;
+        self.core.end_lookaheads();
+        self.core.settle_lookaheads().await;
         self.staged.catch_up().await;
         Ok(Preview { transaction: self, verbs: self.with_failures(&state.done), state: RefCell::new(Some(state)) })
     }

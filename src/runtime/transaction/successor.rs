@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use super::Transaction;
-use crate::base::{EndpointId, Error, Result};
+use crate::base::{EndpointId, Error, Instant, Result};
 use crate::model::Rows;
 use crate::rules::poison::Attempt;
 use crate::runtime::batch::Cancelled;
@@ -35,20 +35,23 @@ impl Transaction {
         if self.core.is_yielding(queue) {
             return self.check_open().map(|()| Vec::new());
         }
-        let (after, reader) = (Cell::new(Some(previous.number)), self.attempts.reader);
+        let (after, reader) = (Cell::new(Some(previous.number)), self.attempts.reader.get());
         let continues_lane = previous.amendments.continues_lane.get();
         let receive = Receive { attach: self.amendments.attach.get(), ..Receive::new(queue, options) };
         let next = ReceiveNext { receive, after, reader, continues_lane };
         let this = Rc::clone(self);
         let began = self.core.host.pulse.clock.now();
         let received = calling::<Received>(self.execute(Rc::new(next), Some(Rc::new(move || !this.is_open())))).await;
-        let now = self.core.host.pulse.clock.now();
-        self.handling_since.set(Some(now));
-        if let Some(since) = previous.handling_since.get() {
-            let has_next = received.as_ref().is_ok_and(|received| !received.rows.is_empty());
-            self.core.note_handled(queue, began - since, now - began, has_next);
-        }
+        self.begin_handling();
+        previous.note_handled(queue, began, received.as_ref().is_ok_and(|received| !received.rows.is_empty()));
         Ok(received?.rows)
+    }
+
+    /// Its commit, which `began` then, is over. `has_next`: it has brought the reader more messages.
+    pub(super) fn note_handled(&self, queue: &str, began: Instant, has_next: bool) {
+        if let Some(since) = self.handling_since.get() {
+            self.core.note_handled(queue, began - since, self.core.host.pulse.clock.now() - began, has_next);
+        }
     }
 
     /// Its handler is called now. The time since the receive was the activation's own, so it does not make the handler slow.
@@ -65,11 +68,8 @@ impl Transaction {
     ) -> VerbResult<Ran> {
         let result = self.core.commit(Rc::clone(verb), Purpose::Successor(self.number), call, cancelled, None).await;
         match result.as_ref().map(|ran| ran.output.downcast_ref()) {
-            Ok(Some(Received { rows, consumes })) => {
-                let queue = self.core.catalog().queues.get(&next.receive.queue).map_or(0, |queue| queue.number);
-                self.attempts.begun_next(queue, consumes);
-                self.is_first_attempt
-                    .set(rows.first().is_some_and(|rows| rows.history.as_ref().is_none_or(|past| past.sent == 0)));
+            Ok(Some(received)) => {
+                self.note_successor(&next.receive.queue, received);
                 if !self.is_open() {
                     self.put_back();
                 }
@@ -79,6 +79,14 @@ impl Transaction {
             _ => {}
         }
         result
+    }
+
+    /// The previous commit has stored the start of its attempt.
+    pub(super) fn note_successor(&self, queue: &str, Received { rows, consumes }: &Received) {
+        let queue = self.core.catalog().queues.get(queue).map_or(0, |queue| queue.number);
+        self.attempts.begun_next(queue, consumes);
+        let is_first = |rows: &Rows| rows.history.as_ref().is_none_or(|past| past.sent == 0);
+        self.is_first_attempt.set(rows.first().is_some_and(is_first));
     }
 
     /// Rolls back what [`Self::receive_after`] has received and no handler has seen, so that the next attempt does not
@@ -97,7 +105,7 @@ impl Transaction {
 
     /// The number by which it marks rows as in flight.
     pub(crate) fn mark(&self) -> u64 {
-        self.attempts.reader
+        self.attempts.reader.get()
     }
 
     /// Ends an attempt that no handler has seen, because an endpoint has a message for another release. It keeps its

@@ -6,6 +6,7 @@ const both = (place) => [`${place} 1`, `${place} 2`];
 const PLACES = {
   send: ["done ready"],
   enqueue: both("done ready"),
+  burst: Array.from({ length: 20 }, (_, index) => `quick received ${10 + index}`),
   large: ["done ready"],
   unread: ["unread ready"],
   poison: ["error ready"],

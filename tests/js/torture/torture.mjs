@@ -122,8 +122,8 @@ export class Torture {
     await Promise.all(SENDERS.map(async (sender) => {
       while (this.#isSending) {
         const job = this.ledger.add(`${context.name}${sender}`);
-        const { outcome, error, needsReload, handled } = await context.call("perform", job.body);
-        Object.assign(job, { outcome, error });
+        const { outcome, error, needsReload, handled, ahead } = await context.call("perform", job.body);
+        Object.assign(job, { outcome, error, ahead });
         context.handled = handled;
         if (outcome === "accepted") context.accepted += 1;
         else if (!context.mayFail || !/^Storage(Lost|Unavailable):/.test(error)) this.#problems.push(`a job failed: ${JSON.stringify(job)}`);

@@ -116,7 +116,7 @@ inPage("after stop during a commit, the next message is neither handled nor coun
 });
 
 withPages(
-  "during a slow handler, another tab gets the key whose lock was requested in advance",
+  "during a slow handler, another tab gets the keys that were taken ahead",
   2,
   async ([first, second]) => {
     const name = await first.step(async (h) => {

@@ -1,8 +1,8 @@
 // The application that every tab and the service worker run. Each job leaves messages that carry its id; ledger.mjs says where they belong.
 const { SystemMessage, UnrecoverableError, httpTransport, init, openBroker } = PocketBroker;
 
-const QUEUES = { work: {}, kitchen: {}, counter: { retention: true }, unread: {}, done: {} };
-const HANDLED = ["work", "kitchen", "counter"];
+const QUEUES = { work: {}, kitchen: {}, counter: { retention: true }, quick: { retention: true }, unread: {}, done: {} };
+const HANDLED = ["work", "kitchen", "counter", "quick"];
 const YEAR = 365 * 86_400_000;
 /** Large enough to be stored apart from its row, by the broker and by the browser. */
 const PADDING = "0123456789".repeat(8_000);
@@ -11,6 +11,14 @@ let broker;
 let application;
 let relay;
 let handled = 0;
+/** The calls that have followed another without a storage transaction in between, so their messages were taken ahead. */
+let ahead = 0;
+let followsCall = false;
+const { transaction } = IDBDatabase.prototype;
+IDBDatabase.prototype.transaction = function (...given) {
+  followsCall = false;
+  return transaction.apply(this, given);
+};
 /** What `begin` is at, for the report about a context that hangs. */
 let stage = "not begun";
 const ping = () => stage;
@@ -27,6 +35,9 @@ const order = (body) => broker.transaction(async (tx) => {
 const JOBS = {
   send: async (body) => broker.send(await dialog(broker, "unread", "work", body.by), "DEFAULT", body),
   enqueue: (body) => broker.enqueueMany("work", parts(body), { key: body.by }),
+  burst: (body) => broker.transaction(async (tx) => {
+    for (let part = 10; part < 30; part += 1) await tx.enqueue("quick", { ...body, part }, { key: `${body.id}.${part}` });
+  }),
   large: (body) => broker.enqueue("work", { ...body, padding: PADDING }, { key: body.by }),
   unread: (body) => broker.enqueue("unread", body),
   poison: (body) => broker.enqueue("work", body, { key: body.by }),
@@ -64,6 +75,10 @@ const HANDLERS = {
       handled += 1;
     },
   },
+  quick() {
+    if (followsCall) ahead += 1;
+    followsCall = true;
+  },
   counter: {
     async DEFAULT(message, tx) {
       if (message.body.kind === "archive" && message.body.part === 2) await tx.endConversation(message, { archive: true });
@@ -90,7 +105,7 @@ async function begin(name) {
     if (!["StorageLost", "StorageUnavailable"].includes(error.code)) problems.push(`critical-error: ${describe(error)}`);
   });
   await broker.route({ service: "Server", transport: httpTransport({ url: "/messages" }) });
-  const activations = HANDLED.map((queue) => broker.activate(queue, HANDLERS[queue], { maxReaders: 2, top: 4, recoverability: { finally: "error-queue" } }));
+  const activations = HANDLED.map((queue) => broker.activate(queue, HANDLERS[queue], { maxReaders: queue === "quick" ? 1 : 2, top: 4, recoverability: { finally: "error-queue" } }));
   for (const { done } of activations) done.catch((error) => problems.push(`an activation ended: ${describe(error)}`));
   application = new ApplicationDatabase(`${name}-application`);
   relay = broker.relay(application.source);
@@ -108,7 +123,7 @@ async function perform(body) {
     // Sending is cheaper than handling, so the backlog would grow without a limit.
     while (await waiting() > 40) await new Promise((resolve) => { setTimeout(resolve, 50); });
     await JOBS[body.kind](body);
-    return { outcome: "accepted", handled };
+    return { outcome: "accepted", handled, ahead };
   } catch (error) {
     const isUnknown = error.code === "StorageLost" && error.details.outcome === "unknown";
     return { outcome: isUnknown ? "unknown" : "rejected", error: describe(error), needsReload: error.details?.needsReload, handled };
