@@ -132,6 +132,102 @@ macro_rules! shared_calls {
             pub async fn count(&self, queue: &str, filter: &RowFilter) -> Result<u64> {
                 self.see(Count(queue.into(), filter.into())).await
             }
+
+            pub async fn select_by_key(
+                &self,
+                queue: &str,
+                key: &str,
+                filter: &RowFilter,
+                at: At<'_>,
+                extent: Extent,
+            ) -> Result<Page<Rows>> {
+                self.list(Select(queue.into(), RowQuery { filter: filter.clone(), key: Some(key.into()) }), at, extent)
+                    .await
+            }
+
+            pub async fn select_failed(&self, filter: &RowFilter, at: At<'_>, extent: Extent) -> Result<Page<Rows>> {
+                self.list(SelectFailed(filter.into(), FailedFilter::default()), at, extent).await
+            }
+
+            pub async fn archive(&self, filter: &RowFilter, at: At<'_>, extent: Extent) -> Result<Page<Rows>> {
+                self.list(Archive(filter.into()), at, extent).await
+            }
+
+            pub async fn count_pending(
+                &self,
+                queue: &str,
+                filter: &PendingFilter,
+                state: Option<PendingState>,
+            ) -> Result<u64> {
+                self.see(CountPending(PendingQuery::new(queue, filter, state))).await
+            }
+
+            pub async fn outcomes(
+                &self,
+                queue: &str,
+                filter: &PendingFilter,
+                at: At<'_>,
+                extent: Extent,
+            ) -> Result<Page<MessageOutcome>> {
+                self.list(Outcomes(queue.into(), filter.clone()), at, extent).await
+            }
+
+            pub async fn queues(&self) -> Result<Vec<QueueInfo>> {
+                self.see(Queues).await
+            }
+
+            pub async fn stats(&self) -> Result<BrokerStats> {
+                self.see(Stats).await
+            }
+
+            pub async fn info(&self, handle: &str) -> Result<Option<Endpoint>> {
+                self.see(Info(handle.into())).await
+            }
+
+            pub async fn conversations(
+                &self,
+                filter: &EndpointFilter,
+                at: At<'_>,
+                extent: Extent,
+            ) -> Result<Page<Endpoint>> {
+                self.list(filter.clone(), at, extent).await
+            }
+
+            pub async fn groups(
+                &self,
+                service: Option<&str>,
+                at: At<'_>,
+                extent: Extent,
+            ) -> Result<Page<ConversationGroup>> {
+                self.list(Groups(service.map(Rc::from)), at, extent).await
+            }
+
+            pub async fn transmission_queue(
+                &self,
+                of: Option<&str>,
+                at: At<'_>,
+                size: Extent,
+            ) -> Result<Page<TransmissionRow>> {
+                let Page { rows, next } = self.list(TransmissionQueue(of.map(Rc::from)), at, size).await?;
+                Ok(Page { rows: rows.into_iter().map(|unsent| unsent.row).collect(), next })
+            }
+
+            pub async fn delayed(
+                &self,
+                filter: &DelayedFilter,
+                at: At<'_>,
+                extent: Extent,
+            ) -> Result<Page<DelayedMessage>> {
+                self.list(filter.clone(), at, extent).await
+            }
+
+            pub async fn count_delayed(&self) -> Result<u64> {
+                self.see(CountDelayed).await
+            }
+
+            pub async fn next_delayed(&self) -> Result<Option<Instant>> {
+                self.see(NextDelayed).await
+            }
         }
     };
 }
@@ -246,25 +342,6 @@ impl Broker {
         self.end_waits(Resume::All { failed_in: Vec::new() }).await
     }
 
-    pub async fn select_by_key(
-        &self,
-        queue: &str,
-        key: &str,
-        filter: &RowFilter,
-        at: At<'_>,
-        extent: Extent,
-    ) -> Result<Page<Rows>> {
-        self.list(Select(queue.into(), RowQuery { filter: filter.clone(), key: Some(key.into()) }), at, extent).await
-    }
-
-    pub async fn select_failed(&self, filter: &RowFilter, at: At<'_>, extent: Extent) -> Result<Page<Rows>> {
-        self.list(SelectFailed(filter.into(), FailedFilter::default()), at, extent).await
-    }
-
-    pub async fn archive(&self, filter: &RowFilter, at: At<'_>, extent: Extent) -> Result<Page<Rows>> {
-        self.list(Archive(filter.into()), at, extent).await
-    }
-
     pub async fn pending(
         &self,
         queue: &str,
@@ -274,62 +351,6 @@ impl Broker {
         extent: Extent,
     ) -> Result<Page<PendingMessage>> {
         self.list(ListPending(PendingQuery::new(queue, filter, state)), at, extent).await
-    }
-
-    pub async fn count_pending(&self, queue: &str, filter: &PendingFilter, state: Option<PendingState>) -> Result<u64> {
-        self.see(CountPending(PendingQuery::new(queue, filter, state))).await
-    }
-
-    pub async fn outcomes(
-        &self,
-        queue: &str,
-        filter: &PendingFilter,
-        at: At<'_>,
-        extent: Extent,
-    ) -> Result<Page<MessageOutcome>> {
-        self.list(Outcomes(queue.into(), filter.clone()), at, extent).await
-    }
-
-    pub async fn queues(&self) -> Result<Vec<QueueInfo>> {
-        self.see(Queues).await
-    }
-
-    pub async fn stats(&self) -> Result<BrokerStats> {
-        self.see(Stats).await
-    }
-
-    pub async fn info(&self, handle: &str) -> Result<Option<Endpoint>> {
-        self.see(Info(handle.into())).await
-    }
-
-    pub async fn conversations(&self, filter: &EndpointFilter, at: At<'_>, extent: Extent) -> Result<Page<Endpoint>> {
-        self.list(filter.clone(), at, extent).await
-    }
-
-    pub async fn groups(&self, service: Option<&str>, at: At<'_>, extent: Extent) -> Result<Page<ConversationGroup>> {
-        self.list(Groups(service.map(Rc::from)), at, extent).await
-    }
-
-    pub async fn transmission_queue(
-        &self,
-        of: Option<&str>,
-        at: At<'_>,
-        size: Extent,
-    ) -> Result<Page<TransmissionRow>> {
-        let Page { rows, next } = self.list(TransmissionQueue(of.map(Rc::from)), at, size).await?;
-        Ok(Page { rows: rows.into_iter().map(|unsent| unsent.row).collect(), next })
-    }
-
-    pub async fn delayed(&self, filter: &DelayedFilter, at: At<'_>, extent: Extent) -> Result<Page<DelayedMessage>> {
-        self.list(filter.clone(), at, extent).await
-    }
-
-    pub async fn count_delayed(&self) -> Result<u64> {
-        self.see(CountDelayed).await
-    }
-
-    pub async fn next_delayed(&self) -> Result<Option<Instant>> {
-        self.see(NextDelayed).await
     }
 
     pub async fn next_due(&self) -> Result<Option<Instant>> {

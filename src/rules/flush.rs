@@ -149,7 +149,7 @@ fn remember_queue(work: &Work<'_>, id: EndpointId) {
 
 /// Caches which conversation a lane is, or forgets a lane that is gone.
 fn remember_lane(work: &Work<'_>, number: u64) {
-    let Some(cached) = work.changes.conversations.get(&number) else { return };
+    let Some(cached) = work.changes.conversations.get(&number).filter(|_| !work.changes.is_preview) else { return };
     if let Some(lane) = cached.current.as_deref().and_then(Lane::of) {
         work.context.lanes.put(&lane, number);
     } else if let Some(gone) = cached.stored.as_deref().and_then(Lane::of) {

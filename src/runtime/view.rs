@@ -38,6 +38,11 @@ pub(crate) trait View: QueryErased {
     fn has_pages_after(&self, verbs: &[Rc<dyn Verb>]) -> bool {
         verbs.iter().all(|verb| verb.downcast::<Finish>().is_some())
     }
+
+    /// Whether it would show a lane without messages. A transaction's replay leaves those, for the verbs that may follow.
+    fn shows_empty_lanes(&self) -> bool {
+        false
+    }
 }
 
 /// [`View::query`] for a `dyn View`.

@@ -23,7 +23,7 @@ pub use indexed_db::{CloseReason, IndexedDbOptions, IndexedDbStore};
 #[cfg(target_arch = "wasm32")]
 pub(crate) use indexed_db::{Database, ReadFailure, delete_when_free, open_existing, read_failure};
 pub use memory::MemoryStore;
-pub(crate) use memory::overlay::{Overlay, OverlaySession};
+pub(crate) use memory::overlay::{Overlay, OverlaySession, Written};
 pub use schema::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};
 pub use transact::{Tx, transact};
 

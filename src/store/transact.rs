@@ -118,7 +118,8 @@ impl Tx {
         waiting.retain(|change| change.key_put_into(store).is_none_or(|key| !replaced.contains_key(key)));
     }
 
-    fn flush(&self) -> Result<()> {
+    /// Hands the waiting writes to the store.
+    pub(crate) fn flush(&self) -> Result<()> {
         let changes = self.changes.take();
         for change in changes {
             self.session.write(change)?;

@@ -128,6 +128,10 @@ pub(crate) struct Info(pub(crate) Rc<str>);
 impl View for Info {
     type Output = Option<Endpoint>;
 
+    fn shows_empty_lanes(&self) -> bool {
+        true
+    }
+
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
         from.look(|work| {
             Ok(work.find(&self.0)?.and_then(|(conversation, role)| Endpoint::of(work.context, &conversation, role)))
@@ -138,6 +142,10 @@ impl View for Info {
 
 impl View for EndpointFilter {
     type Output = Page<Endpoint>;
+
+    fn shows_empty_lanes(&self) -> bool {
+        true
+    }
 
     fn check(&self, now: Instant) -> Result<()> {
         check_instant("createdBefore", self.created_before, now)
@@ -178,6 +186,7 @@ pub(super) async fn conversations(
         let mut last = None;
         for record in records {
             let number = record.item(1).number().and_then(|number| number.to_u64()).unwrap_or_default();
+            driver.changes.read.push(number);
             // An unreadable conversation is skipped. A call that names its handle gets the error.
             let conversation =
                 pass_over(Conversation::from_record(number, &record).map_err(Interrupt::from), &mut None)?;

@@ -74,6 +74,10 @@ pub(crate) struct Groups(pub(crate) Option<Rc<str>>);
 impl View for Groups {
     type Output = Page<ConversationGroup>;
 
+    fn shows_empty_lanes(&self) -> bool {
+        true
+    }
+
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
         let mut page = from
             .read(&SCOPE, async |driver| groups(driver, self.0.as_deref(), from.position, from.extent).await)

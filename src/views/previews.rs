@@ -3,6 +3,7 @@
 //! A message that has moved to the error queue counts as received. If a dialog's message is retried from there, its row
 //! leaves the retained ones until it is received again. If a lane's message is retried, its row stays, and it gets another.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use uuid::Uuid;
@@ -213,13 +214,10 @@ async fn keep(mut preview: Preview<'_>, changes: Vec<ChangePending>, own: Option
                 |own: Uuid| Target::Rows(enqueued.iter().filter(|(id, _)| *id == own).map(|(_, row)| *row).collect());
             Rc::new(ChangePending { target: own.map_or_else(|| change.target.clone(), rows), ..change.clone() })
         });
-        let cancel = |reported| {
-            Rc::new(CancelAtCommit { queue: Rc::clone(&queue), first_page: Rc::clone(&first_page), reported })
-        };
-        preview.verbs.push(cancel(0));
+        let cancel = Rc::new(CancelAtCommit { queue, first_page, reported: Cell::new(0) });
+        preview.verbs.push(Rc::<CancelAtCommit>::clone(&cancel));
         let mut removed = preview.read(async |driver| preview.replay(driver).await).await?;
-        preview.verbs.pop();
-        preview.verbs.push(cancel(removed.count));
+        cancel.reported.set(removed.count);
         all.count += removed.count;
         all.lanes.append(&mut removed.lanes);
         all.seen = removed.seen;

@@ -54,6 +54,10 @@ pub(crate) struct Stats;
 impl View for Stats {
     type Output = BrokerStats;
 
+    fn shows_empty_lanes(&self) -> bool {
+        true
+    }
+
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
         let gauges = from.read(&scope_with_due(), async |driver| driver.look(gauges).await).await?;
         let breakers = Operation::ALL.map(|one| {

@@ -67,7 +67,7 @@ pub(crate) struct ChangeSet {
     pub(crate) conversations: Map<u64, Cached<Rc<Conversation>>>,
     /// The numbers of those that were read since [`Self::forget_unchanged`], and of those saved since the last flush. With
     /// them, a call or a flush does not visit the conversations of all others.
-    pub(super) read: Vec<u64>,
+    pub(crate) read: Vec<u64>,
     pub(super) saved: Map<u64, ()>,
     /// Conversations whose records can't be read, and why.
     pub(crate) unreadable: Map<u64, Error>,
@@ -113,6 +113,8 @@ pub(crate) struct ChangeSet {
     pub(crate) has_dropped_rows: bool,
     /// These are the dry runs of a handler's transaction.
     pub(crate) is_of_handler: bool,
+    /// Its flushes store nothing, so its new lanes will not exist.
+    pub(crate) is_preview: bool,
     /// What the flushes have done to the ready index, for the cache.
     pub(crate) index_changes: Vec<IndexChange>,
     pub(crate) notification: Notification,

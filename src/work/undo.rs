@@ -120,6 +120,7 @@ impl ChangeSet {
             spared_lanes: _,
             defers_dropped_rows: _,
             is_of_handler: _,
+            is_preview: _,
             progress: _,
             saved_queues,
             taken,

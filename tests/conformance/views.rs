@@ -2,4 +2,5 @@
 
 mod groups;
 mod queries;
+mod replays;
 mod stats;

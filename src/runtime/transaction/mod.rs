@@ -18,6 +18,7 @@ mod ending;
 mod holding;
 mod owner;
 mod preview;
+mod replay;
 pub(crate) mod stages;
 mod successor;
 mod verdicts;
@@ -36,6 +37,7 @@ use uuid::Uuid;
 
 use self::circumstances::Circumstances;
 use self::owner::Amendments;
+use self::replay::Replay;
 use self::verdicts::FirstReceive;
 use crate::base::{Body, EndpointId, Error, ErrorCode, Instant, Means, Notifier, Result};
 use crate::context::group_locks::Caller;
@@ -123,6 +125,8 @@ struct State {
     checks: Vec<Rc<dyn Verb>>,
     /// Each with the number of verbs that it has seen.
     retained_read: Vec<(usize, RetainedRead)>,
+    /// What the last preview has left.
+    replay: Option<Box<Replay>>,
 }
 
 impl State {
@@ -245,6 +249,9 @@ impl Transaction {
     pub fn set_result(&self, message_id: &str, result: Body) -> Result<()> {
         let id = Uuid::try_parse(message_id)
             .map_err(|_| Error::invalid_argument("messageId", "is not the id of a message"))?;
+        if let Some(state) = &mut *self.state.borrow_mut() {
+            state.replay = None;
+        }
         let mut results = self.results.borrow_mut();
         let index = results.partition_point(|(other, _)| *other < id);
         match results.get_mut(index).filter(|(other, _)| *other == id) {

@@ -2,12 +2,13 @@
 //! nothing. So no rule about what a verb does is repeated here, and any view can read the result.
 
 use std::any::Any;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use num_traits::ToPrimitive;
 
+use super::replay::Replay;
 use super::stages::{self, Removed};
 use super::{State, Transaction};
 use crate::base::Result;
@@ -16,10 +17,12 @@ use crate::model::record::float;
 use crate::runtime::call::{Calling, Execute, calling, with_groups};
 use crate::runtime::driver::Driver;
 use crate::runtime::view::{Extent, Query, Reader, Seen, View, Viewpoint};
-use crate::store::{Mode, Overlay, StoreName, transact};
+use crate::store::{Mode, Overlay, StoreName, Written, transact};
 use crate::verbs::RetainedRead;
-use crate::verbs::commit::Commit;
 use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, Verb, VerbResult};
+
+/// A replay of up to so many verbs costs less than the check that keeping it needs.
+const FEW: usize = 4;
 
 /// A transaction's turn for previews. Its other calls wait until this is dropped.
 pub(crate) struct Preview<'a> {
@@ -27,6 +30,14 @@ pub(crate) struct Preview<'a> {
     state: RefCell<Option<State>>,
     /// The verbs that a replay runs: at first, those that the transaction would commit.
     pub(crate) verbs: Vec<Rc<dyn Verb>>,
+    /// See [`View::shows_empty_lanes`].
+    shows_empty_lanes: bool,
+    /// What the overlay shows in place of the stored records.
+    written: Rc<RefCell<Written>>,
+    /// The replay of the running read, if it is to be checked and kept.
+    running: Cell<Option<Box<Replay>>>,
+    /// The running read goes on from an earlier replay.
+    is_resumed: Cell<bool>,
 }
 
 impl Transaction {
@@ -36,7 +47,15 @@ impl Transaction {
         self.core.end_lookaheads();
         self.core.settle_lookaheads().await;
         self.staged.catch_up().await;
-        Ok(Preview { transaction: self, verbs: self.with_failures(&state.done), state: RefCell::new(Some(state)) })
+        Ok(Preview {
+            transaction: self,
+            verbs: self.with_failures(&state.done),
+            state: RefCell::new(Some(state)),
+            shows_empty_lanes: false,
+            written: Rc::default(),
+            running: Cell::default(),
+            is_resumed: Cell::default(),
+        })
     }
 }
 
@@ -50,6 +69,7 @@ impl Query for Transaction {
         Box::pin(async move {
             view.check(self.core.host.clock.now())?;
             let mut preview = self.preview().await?;
+            preview.shows_empty_lanes = view.shows_empty_lanes();
             let position = preview.rewind(position);
             let extent = if view.has_pages_after(&preview.verbs) { extent } else { Extent::All };
             let from =
@@ -102,7 +122,7 @@ impl Preview<'_> {
 
     async fn attempt(&self, call: u64, omits_unreadable: bool, reader: &dyn Reader) -> VerbResult<Box<dyn Any>> {
         let core = &self.transaction.core;
-        let store = Overlay(&*core.host.store);
+        let store = Overlay(&*core.host.store, &self.written);
         let mut is_stale = false;
         loop {
             self.transaction.check_open()?;
@@ -113,13 +133,32 @@ impl Preview<'_> {
                 if is_stale {
                     driver.read_definitions().await?;
                 }
-                reader.read(&mut driver).await
+                let result = reader.read(&mut driver).await;
+                self.end_read(&mut driver, result).await
             });
-            match result.await {
+            let result = result.await;
+            self.written.take();
+            match result {
+                // The earlier replay may have been outdated, and is gone now.
+                _ if self.is_resumed.take() => {}
                 Err(Interrupt::StaleCatalog) if !is_stale => is_stale = true,
                 result => return result,
             }
         }
+    }
+
+    /// Keeps the replay, unless it is outdated. If it is kept, `result` holds, even an error.
+    async fn end_read<T>(&self, driver: &mut Driver<'_>, result: VerbResult<T>) -> VerbResult<T> {
+        let Some(mut replay) = self.running.take() else { return result };
+        driver.tx.flush()?;
+        replay.written = self.written.take();
+        if replay.is_current(driver).await? {
+            self.is_resumed.set(false);
+            if let Some(state) = self.state.borrow_mut().as_mut() {
+                state.replay = Some(replay);
+            }
+        }
+        result
     }
 
     /// Locks a group for the transaction.
@@ -132,10 +171,22 @@ impl Preview<'_> {
         if self.verbs.is_empty() {
             return Ok(Removed::default());
         }
-        let closings = driver.core.gate.closings();
-        Commit { verbs: self.verbs.clone(), closings }.prefetch(driver.core, driver.reads);
-        let removed = stages::run(driver, Purpose::CommitOf(self.transaction.number), &self.verbs, closings).await?;
-        driver.hand_over().await?;
+        let kept = self.state.borrow_mut().as_mut().and_then(|state| state.replay.take());
+        let kept = kept.filter(|kept| kept.leads_to(&self.verbs, driver.core));
+        self.is_resumed.set(kept.is_some());
+        let mut replay = kept.unwrap_or_default();
+        self.written.replace(std::mem::take(&mut replay.written));
+        driver.changes.is_preview = true;
+        let purpose = Purpose::CommitOf(self.transaction.number);
+        let removed = replay.run(driver, purpose, &self.verbs).await?;
+        if self.shows_empty_lanes && !driver.changes.spared_lanes.is_empty() {
+            replay.is_finished = true;
+            stages::finish(driver, purpose).await?;
+            driver.hand_over().await?;
+        }
+        if self.verbs.len() > FEW {
+            self.running.set(Some(replay));
+        }
         Ok(Removed { seen: driver.changes.seen.clone(), ..removed })
     }
 

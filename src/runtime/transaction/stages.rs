@@ -1,6 +1,7 @@
 //! Runs the verbs of a transaction that cancels pending messages. `cancel` scans the stores page by page, so it needs a
 //! flush before it and after each page. All stages share one storage transaction.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use uuid::Uuid;
@@ -26,6 +27,9 @@ pub(crate) struct Removed {
     pub(crate) seen: Map<Key, Option<DedupeRecord>>,
 }
 
+/// Where the messages are that a transaction has enqueued.
+pub(super) type Enqueued = Vec<(Uuid, RowAddress)>;
+
 /// Gives the verb for the first page of a `cancel`, from the rows of the messages that the transaction has enqueued.
 pub(crate) type FirstPage = Rc<dyn Fn(&[(Uuid, RowAddress)]) -> Rc<dyn Verb>>;
 
@@ -34,7 +38,7 @@ pub(crate) struct CancelAtCommit {
     pub(crate) queue: Rc<str>,
     pub(crate) first_page: FirstPage,
     /// How many messages it has reported. The commit fails if it finds fewer.
-    pub(crate) reported: u64,
+    pub(crate) reported: Cell<u64>,
 }
 
 impl Verb for CancelAtCommit {
@@ -59,30 +63,51 @@ pub(crate) async fn run(
     purpose: Purpose,
     verbs: &[Rc<dyn Verb>],
     closings: u64,
+) -> VerbResult<()> {
+    advance(driver, purpose, verbs, Some(closings), &mut Vec::new()).await?;
+    finish(driver, purpose).await
+}
+
+/// Runs verbs that others may follow. Only a transaction's first verbs come with `closings`.
+pub(super) async fn advance(
+    driver: &mut Driver<'_>,
+    purpose: Purpose,
+    mut verbs: &[Rc<dyn Verb>],
+    closings: Option<u64>,
+    enqueued: &mut Enqueued,
 ) -> VerbResult<Removed> {
-    let first = verbs.iter().position(is_cancel).unwrap_or(verbs.len());
-    let (before, rest) = verbs.split_at(first);
-    driver.run_verb(purpose, &Commit { verbs: before.to_vec(), closings }).await?;
-    let (mut removed, mut enqueued) = (Removed::default(), Vec::new());
-    for verb in rest {
+    if let Some(closings) = closings {
+        let (before, rest) = verbs.split_at(verbs.iter().position(is_cancel).unwrap_or(verbs.len()));
+        driver.run_verb(purpose, &Commit { verbs: before.to_vec(), closings }).await?;
+        verbs = rest;
+    }
+    let mut removed = Removed::default();
+    for verb in verbs {
         let Some(CancelAtCommit { queue, first_page, reported }) = verb.downcast() else {
             driver.run_verb(purpose, &**verb).await?;
             continue;
         };
-        note_enqueued(driver.changes, &mut enqueued);
-        // A later verb may set a timer or the state of a lane that an earlier one has emptied.
-        driver.changes.spared_lanes.extend(changed_lanes(driver.changes).iter().map(|lane| lane.conversation));
-        driver.hand_over().await?;
-        removed = run_pages(driver, purpose, first_page(&enqueued)).await?;
-        if removed.count < *reported {
+        pause(driver, enqueued).await?;
+        removed = run_pages(driver, purpose, first_page(enqueued)).await?;
+        if removed.count < reported.get() {
             return Err(conflict(queue).into());
         }
     }
-    let spared = std::mem::take(&mut driver.changes.spared_lanes);
-    if !spared.is_empty() {
-        driver.run(purpose, |work| save_again(work, &spared)).await?;
-    }
     Ok(removed)
+}
+
+/// A flush that more verbs may follow.
+pub(super) fn pause(driver: &mut Driver<'_>, enqueued: &mut Enqueued) -> impl Future<Output = VerbResult<()>> {
+    note_enqueued(driver.changes, enqueued);
+    // A later verb may set a timer or the state of a lane that an earlier one has emptied.
+    driver.changes.spared_lanes.extend(changed_lanes(driver.changes).iter().map(|lane| lane.conversation));
+    driver.hand_over()
+}
+
+/// After the last verb: lets the next flush remove the lanes that a [`pause`] has spared.
+pub(super) async fn finish(driver: &mut Driver<'_>, purpose: Purpose) -> VerbResult<()> {
+    let spared = std::mem::take(&mut driver.changes.spared_lanes);
+    if spared.is_empty() { Ok(()) } else { driver.run(purpose, |work| save_again(work, &spared)).await }
 }
 
 async fn run_pages(driver: &mut Driver<'_>, purpose: Purpose, mut page: Rc<dyn Verb>) -> VerbResult<Removed> {
@@ -100,7 +125,7 @@ async fn run_pages(driver: &mut Driver<'_>, purpose: Purpose, mut page: Rc<dyn V
 }
 
 /// Notes where the new messages are, before a flush makes them look like the stored ones.
-fn note_enqueued(changes: &ChangeSet, enqueued: &mut Vec<(Uuid, RowAddress)>) {
+fn note_enqueued(changes: &ChangeSet, enqueued: &mut Enqueued) {
     for pending in changes.pending.iter().filter(|pending| pending.class == Class::Received) {
         for (index, row) in pending.rows.iter().enumerate() {
             enqueued.push((row.id, (pending.side, (pending.class, pending.first + count(index)))));

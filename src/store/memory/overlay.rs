@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::future::ready;
+use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
@@ -14,14 +15,14 @@ use super::tables::{Tables, index_key};
 use crate::base::body::Value;
 use crate::base::error::Result;
 
-/// Each storage transaction sees its own writes, and drops them when it ends.
-pub(crate) struct Overlay<'a>(pub(crate) &'a dyn Store);
+/// The store below, and the writes. Their owner may take them out or put earlier ones back, between two requests.
+pub(crate) struct Overlay<'a>(pub(crate) &'a dyn Store, pub(crate) &'a Rc<RefCell<Written>>);
 
 impl Store for Overlay<'_> {
     fn begin<'a>(&'a self, scope: &'a [StoreName], _: Mode) -> LocalBoxFuture<'a, Result<Box<dyn Session>>> {
         Box::pin(async move {
             let stored = self.0.begin(scope, Mode::ReadOnly).await?;
-            let session: Box<dyn Session> = Box::new(OverlaySession::new(stored));
+            let session: Box<dyn Session> = Box::new(OverlaySession { stored, written: Rc::clone(self.1) });
             Ok(session)
         })
     }
@@ -59,8 +60,9 @@ fn range_of(((_, from), (_, to)): Span) -> Range {
     Range { lower: bound(from, false), upper: bound(to, true) }
 }
 
+/// The writes of an overlay.
 #[derive(Default)]
-struct Written {
+pub(crate) struct Written {
     records: Tables,
     /// Where `records` replaces what is stored. Sorted, and no two touch.
     spans: Vec<Span>,
@@ -116,12 +118,12 @@ impl Written {
 /// Keeps its writes in memory. Its commit and abort are those of the session below.
 pub(crate) struct OverlaySession {
     stored: Box<dyn Session>,
-    written: RefCell<Written>,
+    written: Rc<RefCell<Written>>,
 }
 
 impl OverlaySession {
     pub(crate) fn new(stored: Box<dyn Session>) -> Self {
-        Self { stored, written: RefCell::default() }
+        Self { stored, written: Rc::default() }
     }
 
     /// The session below.
@@ -166,6 +168,11 @@ impl OverlaySession {
                 }
                 (false, true) => keys.append(&mut self.stored.get_keys(source, &part, left).await?),
                 (false, false) => values.append(&mut self.stored.get_range(source, &part, left, direction).await?),
+            }
+            // Joins the span that follows, or each read of a queue's first row would pass all the removed ones singly.
+            let is_gap = !is_written && rest.0 < rest.1 && u32::try_from(keys.len() + values.len()) == Ok(found);
+            if is_gap && source == Source::Order {
+                self.written.borrow_mut().cover(source, &part);
             }
         }
     }

@@ -8,7 +8,8 @@ use futures_util::future::{LocalBoxFuture, join_all};
 use pocket_broker::engine::body::Body;
 use pocket_broker::engine::store::Operation;
 use pocket_broker::engine::{
-    BeginDialog, Delay, Dependency, Destination, EndOptions, EnqueueOptions, ReceiveOptions, RowFilter, Transaction,
+    BeginDialog, Delay, Dependency, Destination, EndOptions, EnqueueOptions, Extent, PendingFilter, ReceiveOptions,
+    RowFilter, Transaction,
 };
 
 use super::super::support::custom_store::settle;
@@ -31,6 +32,8 @@ enum Given {
     Delayed,
     /// A dialog with an order, and a reply to it. The initiator's handle is the item's name.
     Dialogs,
+    /// The same, and the initiator retains both.
+    Retained,
     /// The same in [`GROUP`], which has a state.
     Group,
 }
@@ -138,10 +141,37 @@ const ROWS: &[Row] = &[
     row!("clear the state of one group", Group, |it| on!(it.set_group_state(GROUP, Body::none()))),
     row!("cancel a delayed message", Delayed, |it| assert!(on!(it.cancel(it.name())))),
     row!("reschedule", Delayed, |it| assert!(on!(it.reschedule(it.name(), 4e12)))),
+    row!("cancel a key", Lanes, |it| assert_eq!(it.cancel(Some(it.key().into()), None).await, 2)),
+    row!("cancel by id", Lanes, |it| assert_eq!(it.cancel(Some(it.key().into()), Some(it.name().into())).await, 1)),
+    row!("cancel the first key", Lanes, |it| {
+        let first = RowFilter { limit: Some(1.0), ..RowFilter::default() };
+        it.cancel(on!(it.select("kitchen", &first, None, Extent::All)).rows[0].key.clone(), None).await
+    }),
+    row!("enqueue, then count", Lanes, |it| {
+        it.enqueue(keyed(&it.key()), false, None).await;
+        on!(it.count("kitchen", &RowFilter::default()));
+        on!(it.count_pending("kitchen", &PendingFilter::default(), None))
+    }),
+    row!("enqueue, then select", Nothing, |it| {
+        it.enqueue(keyed(&it.key()), false, None).await;
+        on!(it.select_by_key("kitchen", &it.key(), &RowFilter::default(), None, Extent::All))
+    }),
+    row!("receive, then count", Lanes, |it| {
+        it.receive("kitchen", ReceiveOptions::default()).await;
+        on!(it.count("kitchen", &RowFilter::default()))
+    }),
+    row!("send, then info", Dialogs, |it| (it.send(it.name()).await, on!(it.info(it.name())))),
+    row!("send, then retained", Retained, |it| {
+        it.send(it.name()).await;
+        if let Some(transaction) = it.transaction {
+            let own = RowFilter { conversation: Some(it.name().into()), ..RowFilter::default() };
+            assert_eq!(transaction.retained(&own).await.expect("it retains").len(), 2);
+        }
+    }),
 ];
 
 /// The rows whose verbs each wait for a read of their own in a transaction's commit.
-const READ_ONE_BY_ONE: [&str; 8] = [
+const READ_ONE_BY_ONE: [&str; 11] = [
     "enqueue with replace",
     "enqueue with a delay and replace",
     "end",
@@ -150,6 +180,9 @@ const READ_ONE_BY_ONE: [&str; 8] = [
     "set the state of each group",
     "cancel a delayed message",
     "reschedule",
+    "cancel a key",
+    "cancel by id",
+    "cancel the first key",
 ];
 
 impl Item<'_> {
@@ -179,6 +212,11 @@ impl Item<'_> {
         on!(self.enqueue("kitchen", vec![self.shop.message("DEFAULT", "m")], options))[0].to_string().into()
     }
 
+    async fn cancel(&self, key: Option<Rc<str>>, message_id: Option<Rc<str>>) -> u64 {
+        let filter = PendingFilter { key, message_id };
+        on!(self.cancel_pending("kitchen", &filter, None; false))
+    }
+
     async fn receive(&self, queue: &str, options: ReceiveOptions) {
         assert!(!on!(self.receive(queue, options; None)).is_empty());
     }
@@ -192,7 +230,7 @@ impl Item<'_> {
                 self.enqueue(keyed(&self.key()), false, None).await
             }
             Given::Delayed => self.enqueue(delayed(&self.key()), false, None).await,
-            Given::Dialogs => self.begin_and_send(to_kitchen()).await,
+            Given::Dialogs | Given::Retained => self.begin_and_send(to_kitchen()).await,
             Given::Group => self.begin_and_send(in_group(GROUP)).await,
         }
     }
@@ -218,9 +256,10 @@ fn state() -> Body {
 async fn prepare(shop: &Shop, given: Given, count: usize) -> Vec<Rc<str>> {
     // Claims conversation numbers, so that the items get consecutive ones.
     shop.begin().await;
+    shop.retain("counter", given == Given::Retained).await;
     let create = async |index| Item { shop, transaction: None, index, names: &[] }.create(given).await;
     let names = join_all((0..count).map(create)).await;
-    if matches!(given, Given::Dialogs | Given::Group) {
+    if matches!(given, Given::Dialogs | Given::Retained | Given::Group) {
         let orders = shop.messages("kitchen", Default::default()).await;
         join_all(orders.iter().map(|order| shop.send(&order.conversation_handle, "Confirm", "m"))).await;
     }
