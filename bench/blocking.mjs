@@ -1,4 +1,4 @@
-/** Lines about the main thread: the longest time for which a large receive keeps timers from running. */
+/** Lines about the main thread: the longest time for which a large call keeps timers from running. */
 import { deleteBroker, openBroker } from "pocket-broker";
 import { body } from "./lines.mjs";
 import { check, median } from "./measure.mjs";
@@ -57,8 +57,42 @@ const line = (id, what, count, make) => pauseLine({ id, title: `the longest paus
   }
 });
 
+const DIALOG = { from: "Shop", to: "Depot", contract: "Orders" };
+const RETAINING = {
+  messageTypes: { Order: "none" },
+  contracts: { Orders: { Order: "initiator" } },
+  queues: { shop: { retention: true }, depot: {} },
+  services: { Shop: { queue: "shop" }, Depot: { queue: "depot", contracts: ["Orders"] } },
+};
+const HISTORY = 10_000;
+
+/** `work` gets a conversation that retains so many messages, and resolves with their number. */
+const historyLine = (id, what, work) => pauseLine({ id, title: `the longest pause of the page while it ${what}` }, async (measure) => {
+  const broker = await openBroker(`bench-${crypto.randomUUID()}`, { durability: "relaxed", definitions: RETAINING });
+  try {
+    const conversations = await Promise.all(Array.from({ length: ROUNDS }, () => broker.beginDialog(DIALOG)));
+    // They take turns, so each message gets a record of its own, as if it had its own commit.
+    for (let from = 0; from < HISTORY; from += 100) {
+      const sends = (_, index) => conversations.map((conversation) => conversation.send("Order", body(from + index)));
+      await Promise.all(Array.from({ length: 100 }, sends).flat());
+    }
+    return await measure(async () => {
+      const conversation = conversations.pop();
+      let count;
+      const pause = await longestPause(async () => { count = await work(broker, conversation); });
+      check(count, HISTORY, "messages");
+      return pause;
+    });
+  } finally {
+    await deleteBroker(broker.name);
+  }
+});
+
 export const LINES = [
   line("pause-many", "10 000 messages", 10_000, () => body(0)),
   line("pause-large", "200 messages of 2 MB", 200, () => noise(2e6)),
   line("pause-huge", "a body of 100 MB", 1, () => noise(1e8)),
+  historyLine("pause-archive", "archives a conversation of 10 000 messages", async (_, conversation) => (await conversation.end({ archive: true })).archived),
+  historyLine("pause-retained", "reads 10 000 retained messages in a transaction", (broker, conversation) =>
+    broker.transaction(async (tx) => (await tx.retained({ conversation }).toArray()).length)),
 ];

@@ -15,10 +15,11 @@ use crate::model::columns::Column;
 use crate::model::message::{self, LargeBody, count};
 use crate::model::record::{self, float};
 use crate::model::time_units::check_instant;
-use crate::model::{Class, Columns, Conversation, Due, DueKind, NEVER, Number, Owner, Row, Rows, Run, Status};
+use crate::model::{Catalog, Class, Columns, Conversation, Due, DueKind, NEVER, Number, Owner, Row, Rows, Run, Status};
 use crate::rules::consume::Consume;
 use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
+use crate::work::change_set::ArchiveCopy;
 use crate::work::{Needs, Pending, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// How long rows stay that the broker has archived on its own: 30 days.
@@ -86,7 +87,7 @@ pub(crate) fn collect(
     for range in ranges {
         let mut stored = read_or_quarantine(work, conversation, range.clone())?;
         stored.retain(|run| !work.changes.deletes_system_row(run));
-        runs.extend(stored.into_iter().map(|run| Stretch::whole((run, Vec::new()), Status::Ready)));
+        runs.extend(stored.into_iter().map(|run| Stretch::stored(Rc::clone(&run), (0, run.count, Status::Ready))));
     }
     crate::base::sort::by_key(&mut runs, |whole| whole.run.first_order);
     // By index, because `orders` borrows all of `work`.
@@ -111,7 +112,7 @@ pub(crate) fn collect(
 /// Requests what [`collect`] reads, so that several endpoints share a read phase.
 pub(crate) fn want(work: &mut Work<'_>, ranges: &[Range]) {
     for range in ranges {
-        work.reads.want_range(StoreName::Messages, range.clone(), None);
+        drop(work.reads.runs(range));
     }
 }
 
@@ -148,12 +149,11 @@ pub(crate) fn put(work: &mut Work<'_>, origin: &Origin, stretches: &[Stretch], t
     // A whole number, so that `expire` finds it again from the due time.
     let at = work.now.floor();
     let stamp = work.claim(Number::Stamp, 1)?;
-    let mut total = 0;
+    let (origin, mut total) = (Rc::new(origin.clone()), 0);
     for (part, stretch) in (0..).zip(stretches) {
-        let Stretch { run, from, to, status, cause, .. } = stretch;
-        let rows = Rows::of(&work.catalog, &origin.owner, run, *from, *to, *status);
-        let key = [at, float(stamp), float(part), float(count(rows.count))];
-        let mut copy = as_run(&rows, run, *from);
+        let Stretch { run, from, to, .. } = stretch;
+        let rows = count(to.saturating_sub(*from));
+        let key = [at, float(stamp), float(part), float(rows)];
         for index in run.large_between(*from, *to) {
             let number = run.first() + count(index);
             let body = match stretch.large.iter().find(|(other, _)| *other == number) {
@@ -161,25 +161,37 @@ pub(crate) fn put(work: &mut Work<'_>, origin: &Origin, stretches: &[Stretch], t
                 None => work.unread_body(run.body_key(index)),
             };
             work.put_body(body_key(&key, index - from), &body);
-            copy.columns.large.push((index - from, run.size_of(index)));
         }
-        let archived = Archived { key, origin: origin.clone(), status: *status, run: copy, cause: *cause };
         // The lookups come first, because with a full quota each of these is a commit of its own.
-        let lookups = if part == 0 { archived.lookups() } else { Vec::new() };
-        let lookups = lookups.into_iter().map(|lookup| (lookup, record::empty()));
-        for (key, record) in lookups.chain([(Key::list(key.map(Key::Number)), archived.record())]) {
+        for lookup in if part == 0 { archived(&work.catalog, &origin, stretch, key).lookups() } else { Vec::new() } {
             match term {
-                Term::UntilPurged => work.write(Change::Put(StoreName::Archive, key, record)),
-                Term::Limited => work.changes.dropped_rows.push((key, record)),
+                Term::UntilPurged => work.write(Change::Put(StoreName::Archive, lookup, record::empty())),
+                Term::Limited => work.changes.dropped_rows.push((lookup, record::empty())),
             }
         }
-        total += count(rows.count);
+        if !work.is_dry_run() {
+            let (catalog, origin, stretch) = (Rc::clone(&work.catalog), Rc::clone(&origin), stretch.clone());
+            let record = Box::new(move || {
+                (Key::list(key.map(Key::Number)), archived(&catalog, &origin, &stretch, key).record())
+            });
+            work.changes.copies.push(ArchiveCopy { rows, is_dropped: term == Term::Limited, record });
+        }
+        total += rows;
     }
     if term == Term::Limited && !origin.is_kept {
         work.put_due(&end_of_term(at, stamp), record::empty());
     }
     work.changes.notification.archive = true;
     Ok(total)
+}
+
+fn archived(catalog: &Catalog, origin: &Origin, stretch: &Stretch, key: [f64; 4]) -> Archived {
+    let Stretch { run, from, to, status, cause, .. } = stretch;
+    let mut copy = as_run(&Rows::of(catalog, &origin.owner, run, *from, *to, *status), run, *from);
+    for index in run.large_between(*from, *to) {
+        copy.columns.large.push((index - from, run.size_of(index)));
+    }
+    Archived { key, origin: origin.clone(), status: *status, run: copy, cause: *cause }
 }
 
 fn end_of_term(archived_at: Instant, stamp: u64) -> Due {

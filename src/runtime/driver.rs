@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::Result;
-use crate::model::Catalog;
+use crate::model::{Catalog, Numbers};
 use crate::rules::definitions::load;
 use crate::rules::flush::flush;
 use crate::runtime::core::Core;
@@ -24,6 +24,10 @@ pub(crate) const SCOPE: [StoreName; 9] = [
     StoreName::Turns,
     StoreName::Seen,
 ];
+
+/// The rows that are archived in one task of the browser, and how many of them a record counts as besides its own.
+const COPIED_ROWS: u64 = 1_024;
+const ROWS_PER_COPY: u64 = 8;
 
 /// [`SCOPE`] and the due rows, which show whether an endpoint is waiting for a retry.
 pub(crate) fn scope_with_due() -> Vec<StoreName> {
@@ -71,8 +75,28 @@ impl<'a> Driver<'a> {
         for change in writes {
             self.tx.apply(change);
         }
+        self.write_copies().await?;
         self.changes.handed_over();
         self.reads.clear();
+        Ok(())
+    }
+
+    async fn write_copies(&mut self) -> Result<()> {
+        let mut rows = 0;
+        for copy in std::mem::take(&mut self.changes.copies) {
+            if rows >= COPIED_ROWS {
+                // Only the answer to a request continues a storage transaction in a later task.
+                self.tx.get(StoreName::Meta, &Numbers::key()).await?;
+                rows = 0;
+            }
+            rows += copy.rows + ROWS_PER_COPY;
+            let (key, record) = (copy.record)();
+            if copy.is_dropped && self.changes.defers_dropped_rows {
+                self.changes.dropped_rows.push((key, record));
+            } else {
+                self.tx.put(StoreName::Archive, key, record);
+            }
+        }
         Ok(())
     }
 

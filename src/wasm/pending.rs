@@ -103,7 +103,7 @@ impl RawBroker {
                 .flat_map(|at| [at.part.into(), at.order, float(at.source), at.row.map_or(-1.0, float)])
                 .collect();
             write(&RawChanges {
-                rows: in_slices(changes.rows, &member.core).await?,
+                rows: in_slices(&mut written(changes.rows), &member.core).await?,
                 places: Opaque(Float64Array::from(places.as_slice()).into()),
                 is_whole: changes.changed.is_none(),
                 conversations,
@@ -118,17 +118,28 @@ impl RawBroker {
 
 /// A page of `pending`.
 pub(super) async fn page(page: Page<PendingMessage>, core: &Core) -> Result<JsValue> {
-    write(&RawPage { rows: in_slices(page.rows, core).await?, next: page.next })
+    long_page(&mut written(page.rows), page.next, core).await
 }
 
-/// An array of the messages. A long one is made over several tasks, so that the page can paint meanwhile.
-async fn in_slices(messages: Vec<PendingMessage>, core: &Core) -> Result<Opaque> {
+fn written(messages: Vec<PendingMessage>) -> impl Iterator<Item = Result<JsValue>> {
+    messages.into_iter().map(|message| write(&RawPending::from(&message)))
+}
+
+type Written<'a> = &'a mut dyn Iterator<Item = Result<JsValue>>;
+
+/// A page that may have all rows of a view.
+pub(super) async fn long_page(rows: Written<'_>, next: Option<Vec<f64>>, core: &Core) -> Result<JsValue> {
+    write(&RawPage { rows: in_slices(rows, core).await?, next })
+}
+
+/// An array of the rows. A long one is made over several tasks, so that the page can paint meanwhile.
+async fn in_slices(written: Written<'_>, core: &Core) -> Result<Opaque> {
     let rows = Array::new();
-    for (index, message) in messages.into_iter().enumerate() {
+    for (index, row) in written.enumerate() {
         if index > 0 && index % ROWS == 0 {
             core.next_task().await;
         }
-        rows.push(&write(&RawPending::from(&message))?);
+        rows.push(&row?);
     }
     Ok(Opaque(rows.into()))
 }

@@ -8,7 +8,8 @@ use web_sys::AbortSignal;
 
 use super::broker::position;
 use super::error::{promise, to_js};
-use super::{input, output};
+use super::rows::Batch;
+use super::{input, pending};
 use crate::base::{ErrorCode, Result};
 use crate::model::record::float;
 use crate::runtime::transaction::Transaction;
@@ -67,7 +68,8 @@ impl RawTransaction {
         promise(async move {
             let (filter, position) = (read_or_default(&filter, "filter")?, position(&token)?);
             let page = previews::retained(&transaction, &filter, position.as_deref()).await?;
-            output::rows(&page)
+            let mut batches = page.rows.into_iter().map(|rows| write(&Batch::from(&rows)));
+            pending::long_page(&mut batches, page.next, &transaction.core).await
         })
     }
 

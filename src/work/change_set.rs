@@ -1,5 +1,6 @@
 //! The records that a unit of work has read and changed. `undo` takes back the changes of the running verb.
 
+use std::fmt;
 use std::rc::Rc;
 
 use litemap::LiteMap;
@@ -58,6 +59,20 @@ impl Taken {
     }
 }
 
+/// An archive record that is made only when it is written, because thousands at once would block the page.
+pub(crate) struct ArchiveCopy {
+    pub(crate) rows: u64,
+    /// A full disk can defer it, as one of [`ChangeSet::dropped_rows`].
+    pub(crate) is_dropped: bool,
+    pub(crate) record: Box<dyn Fn() -> (Key, Value)>,
+}
+
+impl fmt::Debug for ArchiveCopy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ArchiveCopy")
+    }
+}
+
 /// `None`: the key was deleted.
 type Noted = Option<DedupeRecord>;
 
@@ -105,6 +120,7 @@ pub(crate) struct ChangeSet {
     pub(crate) block: (u64, u64),
     /// Writes that concern no cached record.
     pub(crate) writes: Vec<Change>,
+    pub(crate) copies: Vec<ArchiveCopy>,
     /// The archive records of dropped rows. They are apart from `writes`, because a full disk can defer them.
     pub(crate) dropped_rows: Vec<(Key, Value)>,
     /// The flushes leave `dropped_rows` to later commits, for which this one frees the space.

@@ -12,7 +12,7 @@ use crate::base::{EndpointId, Map, Result, Role, Value};
 use crate::context::Context;
 use crate::model::message::count;
 use crate::model::record::{float, value};
-use crate::model::{Conversation, Counters, EndpointRecord, Numbers, Queue};
+use crate::model::{Conversation, Counters, EndpointRecord, Numbers, Queue, Run};
 use crate::store::{Bound, Direction, Key, Range, Source, StoreName, Tx};
 use crate::work::change_set::{Cached, ChangeSet};
 use crate::work::interrupt::{Interrupt, VerbResult};
@@ -23,6 +23,9 @@ const MANY: usize = 8;
 const PAGE: u32 = 256;
 /// The most runs per request, 4 MiB at most. The browser blocks the page while it deserializes a result.
 const RUNS: u32 = 64;
+
+/// The most runs that [`ReadSet::runs`] decodes between two reads.
+const DECODED: u32 = 256;
 
 /// The most keys that [`ReadSet::read_keys`] reads.
 const KEYS: u32 = 512;
@@ -64,6 +67,14 @@ impl Request {
     }
 }
 
+/// The runs of a range, as far as they are read.
+#[derive(Debug)]
+struct Decoded {
+    range: Range,
+    runs: Vec<Option<Rc<Run>>>,
+    rest: Option<Range>,
+}
+
 /// Fetched results, and requests still to be fetched.
 #[derive(Debug, Default)]
 pub(crate) struct ReadSet {
@@ -74,6 +85,8 @@ pub(crate) struct ReadSet {
     known_keys: Vec<(Range, Vec<Key>)>,
     /// See [`Self::remember`].
     body_rows: Vec<Rc<Key>>,
+    /// The ranges of [`Self::runs`] that have more than a page.
+    decoded: Vec<Decoded>,
 
     /// Sorted.
     conversations: Vec<u64>,
@@ -113,6 +126,41 @@ impl ReadSet {
         let keys: Vec<Key> = stored.iter().filter_map(Key::from_value).collect();
         let last = keys.last().filter(|_| count(stored.len()) == u64::from(KEYS)).cloned();
         self.known_keys.push((Range { upper: last.map_or(range.upper, Bound::Including), lower: range.lower }, keys));
+        Ok(())
+    }
+
+    /// All runs of a range, with `None` for an unreadable one. Each run of the verb decodes one more page, so that a long
+    /// range does not block the page.
+    pub(crate) fn runs(&mut self, range: &Range) -> VerbResult<Vec<Option<Rc<Run>>>> {
+        let mut known = match self.decoded.iter().position(|known| known.range == *range) {
+            Some(index) => self.decoded.swap_remove(index),
+            None => Decoded { range: range.clone(), runs: Vec::new(), rest: Some(range.clone()) },
+        };
+        let runs = self.decode_rest(&mut known).map(|()| known.runs.clone());
+        if count(known.runs.len()) >= u64::from(DECODED) {
+            self.decoded.push(known);
+        }
+        runs
+    }
+
+    fn decode_rest(&mut self, known: &mut Decoded) -> VerbResult<()> {
+        while let Some(rest) = known.rest.clone() {
+            let page = self
+                .answer(Request::Range(StoreName::Messages.into(), rest.clone(), Some(DECODED), Direction::Forward))?
+                .to_vec();
+            let mut last = None;
+            if count(page.len()) == u64::from(DECODED) {
+                // From the store, since a damaged run may be wrong about its own key.
+                last = self
+                    .answer(Request::Keys(StoreName::Messages, rest.clone(), Some(DECODED)))?
+                    .last()
+                    .and_then(Key::from_value);
+            }
+            known.rest = last.map(|last| rest.behind(last));
+            for record in &page {
+                known.runs.push(Run::read(record).ok().map(Rc::new));
+            }
+        }
         Ok(())
     }
 
@@ -176,6 +224,7 @@ impl ReadSet {
         self.answers.clear();
         self.known_keys.clear();
         self.body_rows.clear();
+        self.decoded.clear();
     }
 
     /// Whether no request is queued.

@@ -45,6 +45,7 @@ pub(crate) struct Mark {
     outcomes: usize,
     logged: usize,
     writes: usize,
+    copies: usize,
     dropped_rows: usize,
     index_changes: usize,
     has_dropped_rows: bool,
@@ -91,6 +92,7 @@ impl ChangeSet {
             outcomes: self.outcomes.len(),
             logged: self.logged.len(),
             writes: self.writes.len(),
+            copies: self.copies.len(),
             dropped_rows: self.dropped_rows.len(),
             index_changes: self.index_changes.len(),
             has_dropped_rows: self.has_dropped_rows,
@@ -139,6 +141,7 @@ impl ChangeSet {
             outcomes,
             logged,
             writes,
+            copies,
             dropped_rows,
             index_changes,
             has_dropped_rows,
@@ -165,6 +168,7 @@ impl ChangeSet {
         outcomes.truncate(mark.outcomes);
         logged.truncate(mark.logged);
         writes.truncate(mark.writes);
+        copies.truncate(mark.copies);
         dropped_rows.truncate(mark.dropped_rows);
         index_changes.truncate(mark.index_changes);
         *has_dropped_rows = mark.has_dropped_rows;

@@ -1,6 +1,8 @@
 //! Repairs unreadable or missing runs, and missing bodies. Unread rows of a dialog are taken out only once the cursor
 //! has reached them, unless its messages expire ([`cut_out`]).
 
+use std::rc::Rc;
+
 use super::lanes::cut_out;
 use super::{Lost, NO_BODY, lost_in, problem_of, raw_row, read_key};
 use crate::base::{Body, EndpointId, Role, Value};
@@ -66,19 +68,17 @@ pub(crate) fn read_or_quarantine(
     work: &mut Work<'_>,
     conversation: &Conversation,
     range: Range,
-) -> VerbResult<Vec<Run>> {
-    let records = work.get_range(StoreName::Messages, range.clone(), None)?.to_vec();
-    let mut runs = Vec::with_capacity(records.len());
-    for (index, record) in records.into_iter().enumerate() {
-        let problem = match Run::read(&record) {
-            Ok(run) => {
-                runs.push(run);
-                continue;
-            }
-            Err(problem) => problem,
-        };
+) -> VerbResult<Vec<Rc<Run>>> {
+    let mut runs = Vec::new();
+    for (index, run) in work.reads.runs(&range)?.into_iter().enumerate() {
+        if let Some(run) = run {
+            runs.push(run);
+            continue;
+        }
         let keys = work.get_keys(StoreName::Messages, range.clone(), None)?;
         let Some(key) = keys.get(index).and_then(Key::from_value) else { continue };
+        let record = work.get_range(StoreName::Messages, range.clone(), None)?.get(index).cloned().unwrap_or_default();
+        let Err(problem) = Run::read(&record) else { continue };
         let problem = problem_of(problem, (StoreName::Messages, &key))?;
         let Some(rows) = Rows::of(work, &key)? else { continue };
         let bodies = rows.bodies(work)?;

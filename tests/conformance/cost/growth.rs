@@ -13,7 +13,7 @@ use pocket_broker::engine::{
 };
 
 use super::super::support::custom_store::settle;
-use super::super::support::shop::{Shop, begin, keyed, named, to_kitchen, top_of};
+use super::super::support::shop::{Shop, archived, begin, keyed, named, to_kitchen, top_of};
 use super::super::support::{Bench, async_test};
 
 /// Ten times as many are more than a context caches of the ready index.
@@ -336,6 +336,32 @@ async_test! {
             costs.push(shop.records_read(begin(shop).retained(&latest)).await);
         }
         assert_eq!(costs[0], costs[1]);
+    }
+}
+
+async_test! {
+    async fn an_end_that_archives_many_runs_reads_and_writes_them_in_slices() {
+        const RUNS: usize = 700;
+        // Unread rows are archived without being asked for.
+        for (options, is_in_transaction) in [(archived(), false), (archived(), true), (EndOptions::default(), false)] {
+            let shop = &Shop::open(Bench::memory()).await;
+            let dialog = shop.order("0").await;
+            for number in 1..RUNS {
+                shop.send(&dialog.initiator, "Note", &number.to_string()).await;
+            }
+            let transaction = is_in_transaction.then(|| begin(shop));
+            let item = Item { shop, transaction: transaction.as_deref(), index: 0, names: &[] };
+            assert_eq!(on!(item.end_conversation(&dialog.target, options)).archived, RUNS as u64);
+            if let Some(transaction) = transaction {
+                transaction.commit().await.expect("it commits");
+            }
+            let most = [shop.counts.most_read.get(), shop.counts.most_written.get()];
+            assert!(most.iter().all(|most| *most <= 256), "{most:?} records were read and written at once");
+            let rows = shop.broker.archive(&RowFilter::default(), None, Extent::All).await.expect("it is there").rows;
+            let bodies = rows.iter().flat_map(|rows| rows.messages()).map(|message| message.body.text());
+            assert!(bodies.eq((0..RUNS).map(|number| Some(number.to_string()))));
+            shop.assert_sound().await;
+        }
     }
 }
 

@@ -22,11 +22,15 @@ pub(crate) struct Counts {
     /// Counted only while it is `Some`. Reads that are made before any of them is answered are one round trip.
     pub(crate) round_trips: Cell<Option<usize>>,
     is_waiting: Cell<bool>,
+    /// The most records in one answer, and the most writes between two answers. A browser gives each a single task.
+    pub(crate) most_read: Cell<usize>,
+    pub(crate) most_written: Cell<usize>,
+    written: Cell<usize>,
 }
 
 impl<T> Counted<T> {
     fn add<'a, R: 'a>(&'a self, read: Read<'a, R>, records: fn(&R) -> usize) -> Read<'a, R> {
-        let Counts { records: all, round_trips, is_waiting } = &*self.counts;
+        let Counts { records: all, round_trips, is_waiting, most_read, written, .. } = &*self.counts;
         is_waiting.set(true);
         Box::pin(async move {
             // Or the memory store would answer before the other reads of the phase are made.
@@ -35,6 +39,8 @@ impl<T> Counted<T> {
             }
             let found = read.await?;
             all.update(|before| before + records(&found));
+            most_read.update(|most| most.max(records(&found)));
+            written.set(0);
             round_trips.update(|before| Some(before? + usize::from(is_waiting.take())));
             Ok(found)
         })
@@ -96,6 +102,8 @@ impl Session for Counted<Box<dyn Session>> {
     }
 
     fn write(&self, change: Change) -> Result<()> {
+        self.counts.written.update(|before| before + 1);
+        self.counts.most_written.update(|most| most.max(self.counts.written.get()));
         self.inner.write(change)
     }
 

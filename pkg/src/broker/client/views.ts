@@ -86,7 +86,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
       const { next } = await early;
       if (!one) whole ??= hasOne ? read(next, () => false) : early;
       const rows = await expand(await this.#decodedBatches((await (whole ?? early)).rows));
-      return { rows: rows.map((row) => copyAt(row, "body")), next: null };
+      return { rows: await inSlices(rows, (slice) => slice.map((row) => copyAt(row, "body"))), next: null };
     });
   }
 

@@ -18,6 +18,54 @@ withPages(
   },
 );
 
+withPages("many retained messages leave the engine, and are copied, in slices", 1, async ([page]) => {
+  const { rows, most } = await page.step(async (h) => {
+    const [now, most] = [
+      { batches: 0, copies: 0 },
+      { batches: 0, copies: 0 },
+    ];
+    const note = (kind) => {
+      if (now[kind] === 0)
+        queueMicrotask(() => {
+          now[kind] = 0;
+        });
+      now[kind] += 1;
+      most[kind] = Math.max(most[kind], now[kind]);
+    };
+    const body = {
+      get field() {
+        return note("copies");
+      },
+    };
+    const codec = {
+      id: "counting",
+      encode: async (value) => new TextEncoder().encode(JSON.stringify(value)),
+      decode: async (bytes) =>
+        JSON.parse(new TextDecoder().decode(bytes), (_, value) => (value === "counted" ? body : value)),
+    };
+    const broker = await h.openShop({ counter: { retention: true } }, { codec, durability: "relaxed" });
+    // Two that take turns, so that each message is a batch.
+    const both = [await h.dialog(broker), await h.dialog(broker)];
+    await Promise.all(Array.from({ length: 4_200 }, (_, index) => both[index % 2].send("Order", "counted")));
+    // Every batch gets this field.
+    Object.defineProperty(Object.prototype, "isBlocked", {
+      configurable: true,
+      set(value) {
+        if ("validations" in this) note("batches");
+        Object.defineProperty(this, "isBlocked", { value, enumerable: true, writable: true });
+      },
+    });
+    h.afterwards(() => delete Object.prototype.isBlocked);
+    const rows = await broker.transaction((tx) => tx.retained({ conversation: both[0] }).toArray());
+    return { rows: rows.length, most };
+  });
+  assert.equal(rows, 2_100);
+  assert.ok(
+    Object.values(most).every((count) => count > 1 && count <= 2_048),
+    JSON.stringify(most),
+  );
+});
+
 withPages("a slow query is not read again after each commit of a drain, and shows its end", 1, async ([page]) => {
   const reads = await page.step(async (h, { watch }) => {
     const broker = await h.open({ definitions: { queues: { q: {} } }, durability: "relaxed" });
