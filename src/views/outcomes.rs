@@ -95,15 +95,7 @@ fn outcomes(
     extent: Extent,
 ) -> VerbResult<Page<MessageOutcome>> {
     filter.check()?;
-    let keys = OutcomeKeys(work.look_up(|catalog| catalog.queue(queue))?.number);
-    work.queue(keys.0)?;
-    if !work.catalog.keeps_outcomes(queue) {
-        let problem = format!("is not set for the queue \"{queue}\", so it stores no outcomes. Set it");
-        return Err(Error::invalid_argument("keepOutcomes", &problem)
-            .with("queue", queue)
-            .by(Means::LimitQueue)
-            .into());
-    }
+    let keys = keys_of(work, queue)?;
     let mut rows = Vec::new();
     if let Some(id) = &filter.message_id {
         let found = read(work, keys, &id.to_ascii_lowercase())?.map(|(outcome, _)| outcome);
@@ -120,6 +112,39 @@ fn outcomes(
     })?;
     let next = page.last().filter(|_| count(page.len()) == u64::from(limit)).map(|last| vec![float(last.stamp + 1)]);
     Ok(Page { rows, next })
+}
+
+/// The ids of the messages that have got an outcome from a stamp on, and the stamp to ask from next time. Without a
+/// stamp, it gives only the latter.
+#[cfg(all(target_arch = "wasm32", feature = "npm"))]
+pub(crate) struct EndedSince(pub(crate) Rc<str>, pub(crate) Option<u64>);
+
+#[cfg(all(target_arch = "wasm32", feature = "npm"))]
+impl View for EndedSince {
+    type Output = (Vec<Rc<str>>, u64);
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.look(|work| {
+            let (numbers, keys) = (work.numbers(), keys_of(work, &self.0)?);
+            let next = numbers?.next_stamp();
+            let ended = entries(work, keys, (None, self.1.unwrap_or(next)), u32::MAX)?;
+            Ok((ended.into_iter().map(|entry| entry.id).collect(), next))
+        })
+        .await
+    }
+}
+
+fn keys_of(work: &mut Work<'_>, queue: &str) -> VerbResult<OutcomeKeys> {
+    let keys = OutcomeKeys(work.look_up(|catalog| catalog.queue(queue))?.number);
+    work.queue(keys.0)?;
+    if !work.catalog.keeps_outcomes(queue) {
+        let problem = format!("is not set for the queue \"{queue}\", so it stores no outcomes. Set it");
+        return Err(Error::invalid_argument("keepOutcomes", &problem)
+            .with("queue", queue)
+            .by(Means::LimitQueue)
+            .into());
+    }
+    Ok(keys)
 }
 
 fn read(work: &mut Work<'_>, keys: OutcomeKeys, id: &str) -> VerbResult<Option<(MessageOutcome, Entry)>> {

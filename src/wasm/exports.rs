@@ -28,6 +28,7 @@ use crate::verbs::{BeginDialog, ConversationInfo, Destination, End, EndOptions, 
 use crate::views::delayed::{CountDelayed, NextDelayed, NextDue};
 use crate::views::endpoints::{Endpoint, Info};
 use crate::views::inspection::{GroupStates, Inspect, InspectedConversation};
+use crate::views::outcomes::EndedSince;
 use crate::views::previews;
 use crate::views::queues::{QueueInfo, Queues};
 use crate::web::convert::{read_or_default, write};
@@ -88,6 +89,7 @@ exports!(RawBroker.member: Broker as broker => {
     fn poll() -> u64 { broker.poll().await }
     fn nextDue() -> Option<f64> { broker.see(NextDue).await }
     fn notPending(queue: Rc<str>, ids: Vec<Rc<str>>) -> Vec<Rc<str>> { broker.not_pending(&queue, ids).await }
+    fn endedSince(queue: Rc<str>, stamp: Option<u64>) -> (Vec<Rc<str>>, u64) { broker.see(EndedSince(queue, stamp)).await }
     fn inspect(handles: Vec<Rc<str>>) -> Vec<Option<InspectedConversation>> { broker.see(Inspect(handles)).await }
     fn groupStates(groups: Vec<Rc<str>>) -> Vec<RawGroupState> {
         broker.see(GroupStates(groups)).await.map(|states| states.into_iter().map(group_state).collect())

@@ -7,14 +7,13 @@ import { text } from "../../shared/check.js";
 import { BrokerError, invalid, reading } from "../../shared/errors.js";
 import { sleep } from "../../shared/waiting.js";
 import { outsideAngular } from "../../shared/zones.js";
-import type { Token } from "../wasm/raw.js";
 import { resultOf } from "../../shared/indexed-db.js";
 import { openExisting } from "../../shared/opening.js";
 import { POLL, type Waiter, waitFor } from "./wait-for.js";
 import { fetchDatabase } from "../../shared/databases.js";
 import type { EarlyOutcome } from "../hooks/hooks.js";
 
-/** So many calls are all woken by each change. For more, the watcher reads the newest outcomes and wakes only their calls. */
+/** So many calls are all woken by each change. For more, the watcher reads which messages have ended, and wakes only their calls. */
 const FEW = 4;
 /** Milliseconds between two such reads, which would otherwise follow every commit of a busy queue. */
 const PACE = 50;
@@ -26,6 +25,8 @@ interface Call extends Waiter {
   isChecked?: boolean;
   /** Its message is neither staged nor pending. */
   isUnknown?: boolean;
+  /** Its last read came after the watcher had a `stamp`, so the watcher will see an outcome that the read has missed. */
+  isFollowed?: boolean;
 }
 
 /** The calls that wait on one queue. `news` aborts when the queue changes, and `over` when the last call ends. */
@@ -34,6 +35,8 @@ interface Watcher {
   news: AbortController;
   readonly over: AbortController;
   isChecking?: boolean;
+  /** While there are many calls: from where on the outcomes are new. */
+  stamp?: Promise<number | undefined> | undefined;
 }
 
 export class OutcomeWaits {
@@ -55,6 +58,8 @@ export class OutcomeWaits {
     const leave = this.#join(queue, call);
     const read = async (): Promise<Outcome<R> | undefined> => {
       const { isUnknown } = call;
+      const stamp = this.#stampOf(queue);
+      call.isFollowed = stamp !== undefined && (await stamp) !== undefined;
       const found = await this.#views.outcomes<R>(queue, { messageId }).first();
       if (found !== undefined || !isUnknown) return found;
       throw invalid(
@@ -122,24 +127,32 @@ export class OutcomeWaits {
     return openRaw(this.#core).notPending(queue, others);
   }
 
+  #stampOf(queue: string): Watcher["stamp"] {
+    const watcher = this.#watchers.get(queue);
+    if (watcher === undefined || watcher.calls.size <= FEW) return watcher?.stamp;
+    watcher.stamp ??= this.#endedSince(queue, undefined).then((ended) => ended?.[1]);
+    return watcher.stamp;
+  }
+
+  /** After a failure all calls read for themselves, and report it if it lasts. */
+  async #endedSince(queue: string, stamp: number | undefined): Promise<[string[], number] | undefined> {
+    try {
+      return await openRaw(this.#core).endedSince(queue, stamp);
+    } catch {
+      return undefined;
+    }
+  }
+
   async #watch(queue: string, watcher: Watcher): Promise<void> {
     const { calls, over } = watcher;
-    let lastPage: Token = null;
-    const newest = async (): Promise<Set<string>> => {
-      const ids = new Set<string>();
-      for (;;) {
-        const { rows, next } = await openRaw(this.#core).outcomes(queue, {}, lastPage, false);
-        for (const { messageId } of rows) ids.add(messageId);
-        if (!next || calls.size === 0) return ids;
-        lastPage = next;
-      }
-    };
     while (calls.size > 0) {
       await sleep(POLL, watcher.news.signal);
       watcher.news = new AbortController();
-      // After a failure all calls read for themselves, and report it if it lasts.
-      const ids = calls.size > FEW ? await newest().catch((): undefined => undefined) : undefined;
-      for (const call of calls) if (ids?.has(call.messageId) ?? true) call.wake?.();
+      const stamp = calls.size > FEW ? await watcher.stamp : undefined;
+      const ended = stamp === undefined ? undefined : await this.#endedSince(queue, stamp);
+      watcher.stamp = ended && Promise.resolve(ended[1]);
+      const ids = ended && new Set(ended[0]);
+      for (const call of calls) if (!call.isFollowed || (ids?.has(call.messageId) ?? true)) call.wake?.();
       if (ids !== undefined) await sleep(PACE, over.signal);
     }
   }

@@ -220,6 +220,7 @@ export interface RawBrokerExports {
   poll(): Promise<number>;
   nextDue(): Promise<number | null>;
   notPending(queue: string, ids: string[]): Promise<string[]>;
+  endedSince(queue: string, stamp: number | undefined): Promise<[string[], number]>;
   inspect(handles: string[]): Promise<(InspectedConversation | null)[]>;
   groupStates(groups: string[]): Promise<RawGroupState[]>;
   pauseDestination(queue: string, to: string, until: number): Promise<void>;
