@@ -17,7 +17,7 @@ use crate::remote::transmittable::Transmittable;
 use crate::remote::transport::Transport;
 use crate::runtime::call::Execute;
 use crate::runtime::view::Query;
-use crate::views::stats::Stats;
+use crate::views::stats::TransmissionQueued;
 
 /// The default limit, per queue, on unfinished conversations that remote brokers began.
 pub const MAX_INBOUND_CONVERSATIONS: u64 = 10_000;
@@ -91,7 +91,7 @@ impl Broker {
     }
 
     async fn transmission_queued(&self) -> Result<u64> {
-        Ok(self.see(Stats).await?.gauges.transmission_queued)
+        self.see(TransmissionQueued).await
     }
 
     /// Accepts envelopes from remote brokers. Returns one [`Delivery`] per envelope, in order, after the commit. A

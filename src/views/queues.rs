@@ -5,6 +5,7 @@ use std::rc::Rc;
 use serde::Serialize;
 
 use super::select::{Selection, select};
+use super::stats::read_queues;
 use super::{Extent, View, Viewpoint};
 use crate::base::{Instant, Result};
 use crate::model::message::count;
@@ -47,10 +48,7 @@ impl View for Queues {
 
     async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
         from.look(|work| {
-            let catalog = Rc::clone(&work.catalog);
-            work.need([], catalog.queues.values().map(|queue| queue.number))?;
-            // The first queue's stamp shows whether the catalogue is stale and may lack a queue.
-            work.queue(crate::model::FIRST_QUEUE)?;
+            let catalog = read_queues(work)?;
             let info = |queue: &QueueDefinition, record: &Queue| QueueInfo {
                 name: Rc::clone(&queue.name),
                 is_receive_enabled: queue.receive_enabled,

@@ -8,7 +8,7 @@ use super::{View, Viewpoint};
 use crate::base::{BreakerState, EndpointId, Instant, Result};
 use crate::model::message::{self, count};
 use crate::model::{
-    Class, Counters, Counts, FIRST_QUEUE, HeldEntry, OutgoingEntry, RUN_ROWS, ReadyEntry, Run, State, Tally,
+    Catalog, Class, Counters, Counts, FIRST_QUEUE, HeldEntry, OutgoingEntry, RUN_ROWS, ReadyEntry, Run, State, Tally,
 };
 use crate::rules::holds;
 use crate::runtime::breakers::Operation;
@@ -68,14 +68,37 @@ impl View for Stats {
     }
 }
 
-/// Uses the stored counters, and a few short reads per queue that has ready or held messages. It counts only the
-/// keys of the holds.
-fn gauges(work: &mut Work<'_>) -> VerbResult<Gauges> {
+/// [`Gauges::transmission_queued`] alone, which needs only the counters.
+pub(crate) struct TransmissionQueued;
+
+impl View for TransmissionQueued {
+    type Output = u64;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.look(|work| {
+            let mut queued = 0;
+            for queue in read_queues(work)?.queues.values() {
+                queued += work.queue(queue.number)?.total(|counters| counters.held + counters.outgoing);
+            }
+            Ok(queued)
+        })
+        .await
+    }
+}
+
+/// Reads the records of all queues in one phase, and returns their catalogue.
+pub(super) fn read_queues(work: &mut Work<'_>) -> VerbResult<Rc<Catalog>> {
     let catalog = Rc::clone(&work.catalog);
-    let numbers = work.numbers();
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
     // The first queue's stamp shows whether the catalogue is stale and may lack a queue.
     work.queue(FIRST_QUEUE)?;
+    Ok(catalog)
+}
+
+/// Uses the stored counters, and a few short reads per queue that has ready or held messages. It counts only the
+/// keys of the holds.
+fn gauges(work: &mut Work<'_>) -> VerbResult<Gauges> {
+    let (numbers, catalog) = (work.numbers(), read_queues(work)?);
     let mut gauges = Gauges { delayed: numbers?.delayed, ..Gauges::default() };
     let (mut outgoing, mut has_unread) = (0, false);
     let (mut ready, mut outside) = (Oldest::default(), Oldest::default());

@@ -4,17 +4,23 @@ use std::rc::Rc;
 
 use futures_util::future::{Either, LocalBoxFuture, join_all, select};
 use pocket_broker::engine::body::Body;
-use pocket_broker::engine::definitions::{Definitions, QueueOptions};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::{Definitions, QueueOptions, ServiceChange};
 use pocket_broker::engine::error::Result;
 use pocket_broker::engine::store::Operation;
 use pocket_broker::engine::{
-    Broker, Delay, DelayedFilter, Dependency, Destination, EndpointFilter, EnqueueOptions, Extent, FailedFilter,
-    FailureKind, Finally, PendingFilter, PendingState, ReceiveOptions, Recoverability, RowFilter,
+    BeginDialog, Broker, Delay, DelayedFilter, Dependency, Destination, EndpointFilter, EnqueueOptions, Extent,
+    FailedFilter, Failure, FailureKind, Finally, OutcomeState, PendingFilter, PendingState, ReceiveOptions,
+    Recoverability, RowFilter, StagedRecord, Transaction,
 };
 
 use super::super::failures::recoverability::failure;
 use super::super::support::custom_store::settle;
-use super::super::support::shop::{Dialog, Shop, archived, begin, cleanup, keyed, named, to_kitchen, top_of};
+use super::super::support::remote::{Far, deliver_one};
+use super::super::support::shop::{
+    Dialog, Shop, archived, begin, cleanup, dialog_of, keyed, named, to_kitchen, top_of, with_error,
+};
+use super::super::support::transport::Wire;
 use super::super::support::{Bench, async_test};
 
 /// More than the first read of any list takes.
@@ -139,7 +145,59 @@ fn table() -> Vec<Row> {
         &[Given::Archived] => s.broker.archive(&s.by_group(), None, ALL);
         &[Given::Dialog, Given::Archived] => s.broker.archive(&RowFilter { conversation_id: Some(s.dialog.id.clone()), ..Default::default() }, None, ALL);
         NOTHING => s.broker.archive(&RowFilter { queue: Some(EMPTY.into()), ..Default::default() }, None, ALL);
+        NOTHING => s.broker.archive(&RowFilter { reverse: true, ..first() }, None, ALL);
+        NOTHING => s.enqueue_as(EnqueueOptions { delay: Some(Delay::After(1e6)), ..keyed(&s.key) });
+        NOTHING => s.enqueue_as(EnqueueOptions { dedupe_id: Some(s.key.clone()), ..keyed(&s.key) });
+        NOTHING => s.enqueue_as(EnqueueOptions { time_to_live: Some(1e6), ..keyed(&s.key) });
+        NOTHING => s.relay();
+        PENDING => s.broker.cancel_pending(OWN, &s.by_key(), None, true);
+        PENDING => s.broker.pending_changes(OWN, &s.by_key(), None, &[]);
+        FAILED => s.broker.pending(OWN, &PendingFilter::default(), Some(PendingState::Failed), None, ALL);
+        WAITING => s.broker.pending(OWN, &PendingFilter::default(), Some(PendingState::Retrying), None, ALL);
+        DELAYED => s.broker.pending(OWN, &PendingFilter::default(), Some(PendingState::Delayed), None, ALL);
+        PENDING => s.broker.count_pending(OWN, &s.by_key(), None);
+        FAILED => s.broker.outcome(OWN, &s.id, None);
+        FAILED => s.broker.outcome_changes(OWN, Some(&s.key), &[]);
+        NOTHING => s.broker.record_outcome(OWN, Some(&s.key), &s.id, OutcomeState::Cancelled { may_be_applied: false });
+        NOTHING => s.broker.select(OWN, &RowFilter { reverse: true, ..first() }, None, ALL);
+        NOTHING => s.broker.delayed(&DelayedFilter { limit: Some(1.0), ..Default::default() }, None, ALL);
+        NOTHING => s.shop.try_another_tab();
+        NOTHING => s.broker.alter_service("Back", ServiceChange { add_contracts: vec!["DEFAULT".into()], ..Default::default() });
+        NOTHING => s.broker.pause_destination(EMPTY, "server", 0.0);
+        NOTHING => s.broker.reset_backoffs();
+        DIALOG => s.broker.resume_conversations(vec![s.dialog.target.clone()]);
+        NOTHING => s.broker.is_transmittable();
+        NOTHING => s.transmit();
+        NOTHING => s.deliver();
+        NOTHING => s.broker.begin_dialog(BeginDialog { reuse: Some(s.key.to_string()), lifetime: Some(1e6), ..to_kitchen() });
+        DIALOG => s.broker.begin_dialog(BeginDialog { related_group: Some(s.group.to_string()), ..dialog_of("Kitchen", "Counter") });
+        DIALOG => s.broker.send(vec![s.dialog.target.clone()], vec![s.shop.message("Confirm", "m")], Delay::After(1e6).into());
+        DIALOG => s.broker.receive("kitchen", ReceiveOptions { group: Some(s.group.clone()), ..top_of(1) }, None);
+        DIALOG => s.broker.begin_conversation_timer(&s.dialog.target, None, named("timer", None));
+        DIALOG => s.broker.end_conversation(&s.dialog.target, Default::default());
+        DIALOG => s.broker.end_conversation(&s.dialog.target, with_error(1.0, "no"));
+        DIALOG => s.broker.end_conversation(&s.dialog.target, cleanup());
+        DIALOG => s.broker.transmission_queue(Some(&s.dialog.initiator), None, ALL);
+        PENDING => s.transact(async |tx| tx.cancel_pending(OWN, &s.by_key(), None).await);
+        PENDING => s.transact(async |tx| tx.cancel_pending(OWN, &s.by_id(), None).await);
+        DELAYED => s.transact(async |tx| tx.cancel(&s.id).await);
+        DELAYED => s.transact(async |tx| tx.reschedule(&s.id, 9e12).await);
+        READY => s.transact(async |tx| tx.get_conversation_group(OWN, None).await);
+        READY => s.transact(async |tx| tx.receive_batch(OWN, 1.0, None, None).await);
+        READY => s.transact(async |tx| tx.receive(OWN, top_of(1)).await.and(tx.set_result(&s.id, Body::none())));
+        READY => s.transact(async |tx| tx.receive(OWN, top_of(1)).await.and(s.fail_message(tx)));
+        READY => s.transact(async |tx| tx.select_by_key(OWN, &s.key, &RowFilter::default(), None, ALL).await);
+        READY => s.transact(async |tx| tx.count(OWN, &RowFilter::default()).await);
+        READY => s.transact(async |tx| tx.count_pending(OWN, &PendingFilter::default(), None).await);
+        ALONE => s.transact(async |tx| tx.pending(EMPTY, None, ALL).await);
+        FAILED => s.transact(async |tx| tx.outcomes(OWN, &s.by_key(), None, ALL).await);
+        DIALOG => s.transact(async |tx| tx.info(&s.dialog.target).await);
+        DIALOG => s.transact(async |tx| tx.retained(&RowFilter { conversation: Some(s.dialog.initiator.clone()), ..Default::default() }).await);
     }
+}
+
+fn first() -> RowFilter {
+    RowFilter { limit: Some(1.0), ..RowFilter::default() }
 }
 
 fn to(destination: &str) -> DelayedFilter {
@@ -163,12 +221,7 @@ async fn fail(shop: &Shop, queue: &str, finally: Finally, kind: FailureKind) -> 
     transaction.receive(queue, top_of(1)).await?;
     let policy = Recoverability { immediate_retries: 0, finally, ..Recoverability::default() };
     transaction
-        .recover(
-            pocket_broker::engine::Failure { queue: queue.into(), ..failure(kind) },
-            policy,
-            Default::default(),
-            false,
-        )
+        .recover(Failure { queue: queue.into(), ..failure(kind) }, policy, Default::default(), false)
         .await
         .map(drop)
 }
@@ -226,8 +279,47 @@ impl Subject<'_> {
     }
 
     async fn enqueue(&self, replace: bool, after: Vec<Dependency>) -> Result<Vec<uuid::Uuid>> {
-        let options = EnqueueOptions { replace, after, ..keyed(&self.key) };
+        self.enqueue_as(EnqueueOptions { replace, after, ..keyed(&self.key) }).await
+    }
+
+    async fn enqueue_as(&self, options: EnqueueOptions) -> Result<Vec<uuid::Uuid>> {
         self.broker.enqueue(OWN, vec![self.shop.message("DEFAULT", "m")], options).await
+    }
+
+    async fn relay(&self) -> Result<()> {
+        let (message, options) = (self.shop.message("DEFAULT", "m"), keyed(&self.key));
+        let staged_at = self.shop.clock().now();
+        let record = StagedRecord { key: 1.0, staged_at, queue: OWN.into(), message, options, problem: None };
+        self.broker.relay(&self.key, 0, vec![record]).await.map(drop)
+    }
+
+    async fn transmit(&self) -> Result<()> {
+        let route = self.broker.route("Elsewhere", Rc::new(Wire::default()), 1)?;
+        let far = self.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await?;
+        self.shop.send(&far.handle, "Order", "m").await;
+        self.broker.transmit().await?;
+        self.broker.remove_route(route);
+        Ok(())
+    }
+
+    async fn deliver(&self) -> Result<String> {
+        let far = Far::begins(self.shop, self.key.bytes().map(u32::from).sum());
+        Ok(deliver_one(self.shop, far.message(0, "Order", "m")).await)
+    }
+
+    /// Makes the call in a transaction that has changes of its own.
+    async fn transact<T>(&self, call: impl AsyncFnOnce(&Transaction) -> Result<T>) -> Result<()> {
+        let transaction = self.broker.begin()?;
+        for _ in 0..5 {
+            transaction.enqueue(OWN, vec![self.shop.message("DEFAULT", "m")], keyed(&self.key)).await?;
+        }
+        call(&transaction).await?;
+        transaction.commit().await
+    }
+
+    fn fail_message(&self, transaction: &Transaction) -> Result<()> {
+        let failure = Failure { queue: OWN.into(), message_id: self.id.clone(), ..failure(FailureKind::Ordinary) };
+        transaction.fail_message(failure, Recoverability::default(), Default::default(), false)
     }
 
     async fn move_to_another(&self) -> Result<()> {
@@ -253,6 +345,7 @@ async fn fill(shop: &Shop, count: usize) -> Vec<Dialog> {
         .alter_queue(OWN, QueueOptions { keep_outcomes: Some(1e9), ..Default::default() })
         .await
         .expect("the queue is there");
+    shop.retain("counter", true).await;
     let mut dialogs = Vec::new();
     for number in 0..count {
         let kinds = [Given::Retrying, Given::OnHold, Given::InErrorQueue, Given::Delayed];

@@ -4,6 +4,16 @@ import { withPages } from "../../fixtures/harness.mjs";
 import { onlyInTestAll } from "../../support/quick.mjs";
 
 const costOf = async (_h, _pb, [name, count]) => (await import("/fixtures/app-costs.mjs")).costOf(name, count);
+const costsOfCalls = async (_h, _pb, count) => (await import("/fixtures/app-costs.mjs")).costsOfCalls(count);
+
+withPages("a call reads the same beside ten times as many other messages", 1, async ([page], context) => {
+  const [few, many] = [await page.step(costsOfCalls, 34), await page.step(costsOfCalls, 340)];
+  for (const [name, records] of Object.entries(few)) {
+    await context.test(name, () =>
+      assert.ok(records > 0 && many[name] <= 1.5 * records, `${records} records, then ${many[name]}`),
+    );
+  }
+});
 
 withPages(
   "the work of an app costs the same beside ten times as much of something else",
