@@ -9,7 +9,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use super::Activation;
-use super::backoff::{EVERYWHERE, NOWHERE};
+use super::backoff::{EVERYWHERE, GOLDEN_RATIO, NOWHERE};
 use super::index::{Index, add_unavailable, is_receivable};
 use super::phase::Activity;
 use crate::base::{ErrorCode, Map, Result};
@@ -23,8 +23,6 @@ use crate::verbs::ReceiveOptions;
 const REFRESH: f64 = 30_000.0;
 /// So many groups are asked for a probe before their list counts as outdated.
 const MISSES: u32 = 3;
-/// Multiples of this spread evenly over [0, 1), so successive probes sample the whole backlog.
-const GOLDEN_RATIO: f64 = 0.618_034;
 /// Another tab may finish a message, which leaves its entry behind.
 const MOST_FAILURES: usize = 100_000;
 
@@ -149,6 +147,7 @@ impl Activation {
     /// Receives the next messages that may be tried now. Does not wait for any.
     pub(super) async fn take(self: &Rc<Self>, tx: &Transaction) -> Result<Vec<Rows>> {
         self.end_waits().await;
+        self.backoffs.wake_probes().await;
         let blocked = self.blocked();
         if self.backlog.index.borrow().blocked != blocked {
             self.backlog.invalidate();

@@ -214,7 +214,7 @@ impl Activation {
     async fn listen(self: &Rc<Self>) -> Result<()> {
         // For `idle`, it polls again in case the notification of another reader's last commit is lost.
         let recheck = if self.idle_waiters.borrow().is_empty() { f64::INFINITY } else { RECHECK };
-        let timeout = Some(recheck.min(self.skipper.due_in()));
+        let timeout = Some(recheck.min(self.skipper.due_in()).min(self.backoffs.wake_in()));
         let tx = self.begin()?;
         let rows = self.receive(&tx, ReceiveOptions { timeout, ..ReceiveOptions::default() }).await;
         self.start_reader(tx, rows).await?;

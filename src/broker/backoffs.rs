@@ -41,7 +41,7 @@ impl Broker {
             self.core.resume_running(failed_in);
             self.core.announce_resumed(Resumed::default());
         }
-        self.call(which).await
+        self.call(which).await.map(drop)
     }
 
     /// Resets the back-off of every failed transmission, so that it is retried at once in whichever context transmits.

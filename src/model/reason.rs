@@ -25,10 +25,16 @@ impl Reason {
     pub const ERROR: &str = "error";
     /// The message is on hold because one that it waited for was cancelled.
     pub const DEPENDENCY_CANCELLED: &str = "dependencyCancelled";
+    /// Other attempts at the same destination are failing too.
+    pub(crate) const OUTAGE: &str = "outage";
 
     /// A reason without an HTTP response.
     pub fn new(kind: &str) -> Self {
         Self { kind: kind.into(), status: None, is_page: None }
+    }
+
+    pub(crate) fn is_outage(&self) -> bool {
+        *self.kind == *Self::OUTAGE
     }
 
     pub(crate) fn record(&self) -> Value {

@@ -5,11 +5,13 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use crate::base::{Decoded, EndpointId, Error, Instant};
+use crate::model::lane::ROLE;
 use crate::model::message::count;
-use crate::model::{Class, Due, NEVER, Retry, RowAddress};
+use crate::model::{Class, Due, NEVER, Reason, Retry, RowAddress};
+use crate::rules::failures::{self, Kept};
 use crate::rules::outcomes;
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work, for_all};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work, for_all, pass_over};
 
 /// Which waits end early. A wait that a server asked for never does.
 #[derive(Debug)]
@@ -18,18 +20,21 @@ pub(crate) enum Resume {
     All { failed_in: Vec<Rc<str>> },
     /// Those of postponed messages in the conversations with these handles.
     Conversations(Vec<Rc<str>>),
+    /// Those that the runs of this saga have got in an outage.
+    Parked(Rc<str>),
     /// None, but the outage of this destination of a queue is over.
     Destination { queue: Rc<str>, destination: Rc<str> },
 }
 
 impl Verb for Resume {
-    type Output = ();
+    /// Whether a wait has ended.
+    type Output = bool;
 
     fn needs(&self) -> Needs {
         Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
     }
 
-    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         // Earlier verbs of this storage transaction may have begun waits.
         work.after_others()?;
         let (sides, failed_in): (Vec<EndpointId>, &[Rc<str>]) = match self {
@@ -41,14 +46,30 @@ impl Verb for Resume {
             Self::Destination { queue, destination } => {
                 let number = work.look_up(|catalog| catalog.queue(queue))?.number;
                 work.changes.notification.touch_all(queue);
-                return end_outage(work, number, destination);
+                return end_outage(work, number, destination).map(|()| false);
             }
+            Self::Parked(saga) => return parked(work, saga),
             Self::Conversations(handles) => {
                 (handles.iter().filter_map(|handle| Some(Decoded::parse(handle)?.side)).collect(), &[])
             }
         };
-        resume(work, &sides, failed_in).map(drop)
+        Ok(!resume(work, &sides, failed_in)?.is_empty())
     }
+}
+
+/// [`Resume::Parked`] as a step of another verb.
+pub(crate) fn parked(work: &mut Work<'_>, saga: &Rc<str>) -> VerbResult<bool> {
+    let failing = failures::conversations(work, (None, Some(saga)), Kept::InPlace, u32::MAX - 1)?.unwrap_or_default();
+    work.need(failing.iter().copied(), [])?;
+    let is_meant = |retry: &Retry, _: &Rc<str>| !retry.is_firm && retry.reason.as_ref().is_some_and(Reason::is_outage);
+    let mut has_ended = false;
+    for conversation in failing {
+        // An unreadable run must not hold up the others.
+        if pass_over(work.conversation(conversation), &mut None)?.is_some() {
+            has_ended |= !end_waits(work, &[EndpointId { conversation, role: ROLE }], &is_meant)?.is_empty();
+        }
+    }
+    Ok(has_ended)
 }
 
 /// Forgets that a destination of a queue is down.

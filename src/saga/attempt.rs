@@ -118,6 +118,7 @@ impl QueueOwner for Steps {
     }
 
     fn started(&self, activation: &Activation) {
+        activation.backoffs.parks.set(true);
         self.releases.announce(&activation.broker.core);
     }
 

@@ -244,7 +244,7 @@ impl Verb for RecordStep {
     }
 }
 
-/// Creates the queue of a saga, unless it exists, and takes up the runs that are stuck for lack of this release.
+/// Creates the queue of a saga, unless it exists, and takes up the runs that are parked, or stuck for lack of this release.
 pub(crate) struct DefineSaga {
     pub(crate) name: Rc<str>,
     pub(crate) plan: Plan,
@@ -265,6 +265,8 @@ impl Verb for DefineSaga {
         work.after_others()?;
         work.queue(FIRST_QUEUE)?;
         if work.catalog.queue_of_kind(&self.name, true).is_ok() {
+            // The context that has probed for them may be gone.
+            resume::parked(work, &self.name)?;
             releases::take_up(work, &self.name, &self.plan)?;
             releases::wake_unknown_waits(work, &self.name, &self.plan)?;
         }

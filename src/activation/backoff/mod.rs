@@ -1,8 +1,10 @@
 //! The back-off of a whole backlog: a circuit breaker for each destination, in the memory of one activation or route.
 
+mod parked;
 mod pauses;
 
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 
 use self::pauses::KnownPause;
@@ -26,6 +28,8 @@ const FIRST_WAIT: f64 = 2_000.0;
 const LONGEST_WAIT: f64 = 60_000.0;
 /// A new message may probe ahead of the back-off, at most once in this time.
 const EARLY_PROBES: f64 = 10_000.0;
+/// Multiples of this spread evenly over [0, 1), so successive probes sample the whole backlog.
+pub(super) const GOLDEN_RATIO: f64 = 0.618_034;
 /// A clock that loses less than this has only drifted.
 const DRIFT: f64 = 100.0;
 
@@ -62,6 +66,8 @@ pub(crate) struct Health {
     pub(super) may_await_earlier: bool,
     /// The attempt that probes it now.
     pub(super) prober: Option<u64>,
+    /// While a parked run that was woken has had no answer: when the next one is woken anyway.
+    next_wake: f64,
     /// The last attempt that began before it went down. Only the failures of later ones lengthen the wait.
     down_after: u64,
     /// Since the last success.
@@ -81,6 +87,10 @@ struct Backoff {
     suspects: Map<Rc<str>, ()>,
     next_early_probe: f64,
     pause: Option<KnownPause>,
+    /// The handles of a saga's [`parked`] runs. The next probe is first.
+    parked: VecDeque<Rc<str>>,
+    /// Until then no success wakes them all, so runs that fail for reasons of their own are not tried after each.
+    next_recovery: f64,
 }
 
 impl Backoff {
@@ -103,6 +113,8 @@ pub(crate) struct Backoffs {
     pub(super) recovered: RefCell<Vec<Rc<str>>>,
     /// The handler sends requests. The pause of an origin means nothing to any other.
     pub(crate) has_requests: Cell<bool>,
+    /// They are a saga's. An outage holds nothing back, and its runs are [`parked`] instead.
+    pub(crate) parks: Cell<bool>,
     attempts: Cell<u64>,
     /// How far the broker's clock was ahead of the monotonic one, and by how much it has been set back.
     clock: Cell<(f64, f64)>,
@@ -123,6 +135,7 @@ impl Backoffs {
             all: RefCell::default(),
             recovered: RefCell::default(),
             has_requests: Cell::new(false),
+            parks: Cell::new(false),
             attempts: Cell::new(0),
             clock: Cell::new((f64::NEG_INFINITY, 0.0)),
         });
@@ -179,15 +192,16 @@ impl Backoffs {
     pub(super) fn blocked(self: &Rc<Self>) -> Vec<Rc<str>> {
         let mut blocked = self.destinations();
         blocked.retain(|destination| {
-            let heeds_pause = self.has_requests.get() || **destination == *EVERYWHERE;
-            self.health(destination).is_down || (heeds_pause && self.pause_left(destination) > 0.0)
+            let holds_back = !self.parks.get();
+            let heeds_pause = (holds_back && self.has_requests.get()) || **destination == *EVERYWHERE;
+            (holds_back && self.health(destination).is_down) || (heeds_pause && self.pause_left(destination) > 0.0)
         });
         blocked
     }
 
     /// Whether no destination is failing or paused, so that the next message in order may be taken.
     pub(super) fn is_healthy(self: &Rc<Self>) -> bool {
-        let is_failing = self.all.borrow().iter().any(|backoff| backoff.health.failures > 0);
+        let is_failing = !self.parks.get() && self.all.borrow().iter().any(|backoff| backoff.health.failures > 0);
         !is_failing && self.recovered.borrow().is_empty() && self.blocked().is_empty()
     }
 
@@ -229,7 +243,10 @@ impl Backoffs {
             }
             let Backoff { health, failed, suspects, .. } = backoff;
             health.may_await_earlier |= cause.is_deferral;
-            if health.is_down && (attempt > health.down_after || health.prober == Some(attempt)) {
+            // A saga has other attempts between its probes.
+            let is_probe = attempt > health.down_after && (!self.parks.get() || health.next_probe <= now);
+            if health.is_down && (is_probe || health.prober == Some(attempt)) {
+                health.next_wake = 0.0;
                 let wait = doubled(FIRST_WAIT, health.probes.into(), LONGEST_WAIT);
                 health.next_probe = now + (wait * (1.0 - self.jitter())).round();
                 health.probes = health.probes.saturating_add(1);
@@ -298,6 +315,7 @@ impl Backoffs {
             if ends_pauses {
                 was_blocked |= backoff.pause.take().is_some();
             }
+            backoff.parked.clear();
             backoff.reset();
         }
         if was_blocked {

@@ -42,7 +42,7 @@ impl Client {
 /// |---|---|
 /// | `Ok` | Goes on |
 /// | [`HandlerError::give_up`], which says that the call has had no effect | Undoes the earlier steps. After an undo or the [pivot](Self::pivot), it is [stuck](crate::client::RunState::Stuck) |
-/// | Any other error, as with `?` | Calls it again without limit. The wait doubles from a second to a minute |
+/// | Any other error, as with `?` | Calls it again without limit. The wait doubles from a second to a minute. If many runs fail there, they take turns |
 ///
 /// [`HandlerError::retry_after`] chooses the wait. Where panics unwind, a panic is retried too.
 ///

@@ -33,7 +33,7 @@ pub struct Run<I> {
     pub last_error: Option<String>,
     /// For code: why it has begun to compensate. That is `Refused`, `Cancelled` or `Expired`.
     pub cause: Option<RunOutcome>,
-    /// When `step` is tried again, while the run waits for that.
+    /// When `step` is tried again at the latest, while the run waits for that.
     pub retry_at: Option<SystemTime>,
     /// When its start was committed.
     pub started_at: SystemTime,

@@ -18,6 +18,7 @@ macro_rules! scenario {
 }
 
 mod api;
+mod backoff;
 mod cancels;
 mod costs;
 // The manual quotes its layout.

@@ -41,7 +41,8 @@ export interface UndoContext<Result = unknown, Results = Record<string, Untyped>
 /**
  * One step of a saga. If one of its functions throws `UnrecoverableError`, that is a refusal: throw it only if the call has had no effect.
  * After any other error, or a `Response` that is not ok, it is called again without limit.
- * The wait is up to a second at first, and doubles up to a minute, unless a `RetryLater` names one.
+ * The wait is up to a second at first, and doubles up to a minute, unless a `RetryLater` names one. Once it has failed for five runs
+ * in a row, those runs take turns, until one succeeds.
  */
 export interface SagaStep<Input = unknown, Result = unknown, Context = StepContext, Undo = UndoContext<Result>> {
   /**
@@ -225,7 +226,7 @@ export type Run<Input = unknown, Results = Record<string, unknown>, Waits extend
   lastError: string | null;
   /** For code: why it has begun to compensate. Null if it has not. */
   cause: "refused" | "cancelled" | "expired" | null;
-  /** When `step` is tried again, while the run waits for that. */
+  /** When `step` is tried again at the latest, while the run waits for that. */
   retryAt: Date | null;
   /** When `start` was committed. */
   startedAt: Date;
