@@ -170,6 +170,12 @@ impl Retry {
         self.until.is_some_and(|(at, _)| at == NEVER)
     }
 
+    /// Of a saga's run. The wait of a stuck one is a hold, unless its deadline ends it. Then it is the only firm wait that is
+    /// no postponement.
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.is_on_hold() || (self.until.is_some() && self.is_firm && self.postponed == 0)
+    }
+
     /// Whether the row's time to live no longer applies. Its expiry would let later rows overtake it, or undo its retry.
     pub(crate) fn stops_expiry(&self) -> bool {
         self.is_on_hold() || self.was_on_hold

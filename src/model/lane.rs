@@ -187,6 +187,13 @@ impl Conversation {
     }
 }
 
+/// The subjects of the commits that may change a list of a saga's runs. A run that just takes its steps names none.
+/// `pkg/src/broker/features/saga/runs.ts` knows them too.
+pub(crate) const STUCK_RUNS: &str = "runs:stuck";
+pub(crate) const WAITING_RUNS: &str = "runs:waiting";
+/// Those that compensate, are undone or were abandoned.
+pub(crate) const TURNED_RUNS: &str = "runs:turned";
+
 /// The subject of the notification that a run has ended or is stuck. `pkg/src/broker/features/saga/results.ts` knows it too.
 pub(crate) fn result_subject(id: &str) -> Rc<str> {
     format!("result:{id}").into()

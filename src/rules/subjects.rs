@@ -1,7 +1,7 @@
 //! The step of the flush that names the [subjects](crate::model::notification::Subjects) of a commit.
 
 use crate::base::Role;
-use crate::model::lane::LaneRecord;
+use crate::model::lane::{LaneRecord, ROLE, STUCK_RUNS, TURNED_RUNS, WAITING_RUNS};
 use crate::model::{Conversation, Notification, Outgoing, Retry};
 use crate::work::Work;
 
@@ -13,6 +13,18 @@ pub(crate) fn flush(work: &mut Work<'_>) {
     for cached in changes.conversations.values().filter(|cached| cached.dirty) {
         for conversation in cached.stored.iter().chain(&cached.current) {
             name(&mut changes.notification, conversation);
+            if let Some(side) = conversation.side(ROLE).filter(|side| work.catalog.is_saga(side.service)) {
+                let is_stuck = side.retry.as_deref().is_some_and(Retry::is_stuck);
+                let may_wait = !side.timers.is_empty() || (side.unread == 0 && conversation.closes.is_none());
+                // Only its history tells. The saga's verbs name the changes that its record does not show.
+                let may_have_turned =
+                    side.retry.is_some() || side.unread > 1 || !side.timers.is_empty() || cached.current.is_none();
+                let lists =
+                    [(is_stuck, STUCK_RUNS), (may_wait || is_stuck, WAITING_RUNS), (may_have_turned, TURNED_RUNS)];
+                for (_, list) in lists.into_iter().filter(|(is_concerned, _)| *is_concerned) {
+                    changes.notification.subjects.add(&list.into());
+                }
+            }
         }
     }
     // A pause or an outage shows in every waiting message.

@@ -333,6 +333,7 @@ impl Steps {
             own,
             ended_wait: past.open_wait().filter(|_| !waits_on).cloned(),
             rest,
+            has_turned: past.events.iter().any(Event::turns),
         };
         call.tx.end_with(Rc::new(record), continues);
     }
@@ -373,7 +374,7 @@ pub(crate) async fn limit_step(tx: &Transaction, timeout: Option<f64>) -> Result
     Ok(())
 }
 
-/// Makes the run stuck: see [`history::is_stuck`].
+/// Makes the run stuck: see [`Retry::is_stuck`](crate::model::Retry::is_stuck).
 fn hold(failed: &mut Failed) {
     failed.failure.kind = FailureKind::Unrecoverable;
     failed.policy = Some(Policy { holds: true, ..Policy::default() });

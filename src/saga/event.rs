@@ -92,6 +92,11 @@ impl Event {
         Self { kind, step: step.cloned(), error: error.map(Rc::from), body: Body::none(), id: Uuid::nil(), at: 0.0 }
     }
 
+    /// Whether it may keep its run from being done.
+    pub(crate) fn turns(&self) -> bool {
+        matches!(self.kind, EventKind::Refused | EventKind::Cancelled | EventKind::Expired | EventKind::Abandoned)
+    }
+
     /// Only a start has a `plan`.
     pub(crate) fn row(&self, plan: Option<&Plan>, id: Uuid, time: Instant) -> Row {
         let mut headers = Vec::new();

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use crate::base::{Body, Value};
 use crate::model::countdown::Countdown;
-use crate::model::lane::ROLE;
+use crate::model::lane::{ROLE, TURNED_RUNS, WAITING_RUNS};
 use crate::model::message::{self, ABOVE_ALL_ROWS};
 use crate::model::{Class, Conversation, Due, Number, Retry, Run, Timer, due, record};
 use crate::rules::consume::Consume;
@@ -36,7 +36,13 @@ fn records(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Vec<Rc<Run>>>
 /// `None`: damage has taken its start.
 pub(crate) fn read(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Option<SagaRun>> {
     let records = records(work, lane)?;
-    assemble(work, lane, &records)
+    assemble(work, lane, &records, true)
+}
+
+/// [`read`] without the input, the results and the signals' values, which may be large.
+pub(super) fn outline(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Option<SagaRun>> {
+    let records = records(work, lane)?;
+    assemble(work, lane, &records, false)
 }
 
 /// [`read`] for a reader. The records stay cached, and the flush adds those of the next events, so a run that goes on in
@@ -45,7 +51,7 @@ pub(super) fn receive(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Op
     let cached = work.context.runs.whole(lane.id_of(ROLE), lane.require_side(ROLE)?.next_expected);
     let records = if let Some(cached) = cached { cached } else { records(work, lane)? };
     work.context.runs.put(&records);
-    let mut run = assemble(work, lane, &records)?;
+    let mut run = assemble(work, lane, &records, true)?;
     for event in run.iter_mut().flat_map(|run| &mut run.history.events) {
         if !event.body.is_large() {
             event.body.value = event.body.value.value().copy()?.into();
@@ -54,11 +60,17 @@ pub(super) fn receive(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Op
     Ok(run.map(|run| -> Rc<dyn Any> { Rc::new(run) }))
 }
 
-fn assemble(work: &mut Work<'_>, lane: &Conversation, records: &[Rc<Run>]) -> VerbResult<Option<SagaRun>> {
+fn assemble(
+    work: &mut Work<'_>,
+    lane: &Conversation,
+    records: &[Rc<Run>],
+    has_bodies: bool,
+) -> VerbResult<Option<SagaRun>> {
     let mut rows = Vec::new();
-    for run in records {
-        for_all(0..run.count, &mut |index| copy_row(run, work, index).map(|row| rows.push(row)))?;
-    }
+    for_all(records.iter().flat_map(|run| (0..run.count).map(move |index| (run, index))), &mut |(run, index)| {
+        rows.push(if has_bodies { copy_row(run, work, index)? } else { run.row_with(index, Body::none()) });
+        Ok(())
+    })?;
     // No flush comes between the verbs of a transaction.
     while let Some(row) = work.changes.row(lane.id_of(ROLE), Class::Received, message::count(rows.len())) {
         rows.push(row.clone());
@@ -68,7 +80,7 @@ fn assemble(work: &mut Work<'_>, lane: &Conversation, records: &[Rc<Run>]) -> Ve
     let is_damaged = message::count(rows.len()) < side.next_expected;
     let (Some(history), Some(id)) = (RunHistory::of(rows), id_of(lane)) else { return Ok(None) };
     let later = usize::try_from(side.cursor + 1).ok().and_then(|next| history.events.get(next..)).unwrap_or_default();
-    let is_stuck = retry.is_some_and(is_stuck);
+    let is_stuck = retry.is_some_and(Retry::is_stuck);
     Ok(Some(SagaRun {
         id: Rc::clone(id),
         handle: lane.handle(ROLE),
@@ -86,11 +98,6 @@ fn assemble(work: &mut Work<'_>, lane: &Conversation, records: &[Rc<Run>]) -> Ve
     }))
 }
 
-/// The wait of a stuck run is a hold, unless its deadline ends it. Then it is the only firm wait that is no postponement.
-pub(super) fn is_stuck(retry: &Retry) -> bool {
-    retry.is_on_hold() || (retry.until.is_some() && retry.is_firm && retry.postponed == 0)
-}
-
 fn id_of(lane: &Conversation) -> Option<&Rc<str>> {
     lane.lane.as_ref()?.key.text()
 }
@@ -102,6 +109,9 @@ pub(crate) fn append(
     events: &[Event],
     plan: Option<&Plan>,
 ) -> VerbResult<()> {
+    if events.iter().any(Event::turns) {
+        work.changes.notification.subjects.add(&TURNED_RUNS.into());
+    }
     let rows = events.iter().map(|event| event.row(plan, work.context.host.ids.uuid(), work.now)).collect();
     arrival::arrive(work, &mut lane, ROLE, rows, false)?;
     work.save(lane);
@@ -172,6 +182,7 @@ fn begin_timer(
 fn end_wait(work: &mut Work<'_>, number: u64, step: &Rc<str>) -> VerbResult<()> {
     let mut lane = work.require_conversation(number)?;
     work.set_member(wait_lookup(&lane, step)?, None);
+    work.changes.notification.subjects.add(&WAITING_RUNS.into());
     for timer in std::mem::take(&mut lane.require_side_mut(ROLE)?.timers) {
         work.drop_due(&Due::timer(lane.id_of(ROLE), &timer));
     }

@@ -162,7 +162,7 @@ pub(super) fn wake_unknown_waits(work: &mut Work<'_>, saga: &Rc<str>, release: &
     work.need(numbers.iter().copied(), [])?;
     for_all(numbers.into_iter(), &mut |number| {
         let Some(lane) = pass_over(work.conversation(number), &mut None)?.flatten() else { return Ok(()) };
-        let Some(run) = pass_over(history::read(work, &lane), &mut None)?.flatten() else { return Ok(()) };
+        let Some(run) = pass_over(history::outline(work, &lane), &mut None)?.flatten() else { return Ok(()) };
         let Some(step) = run.history.waiting_for() else { return Ok(()) };
         if run.history.own(release, step).is_some() {
             history::append(work, lane, &[Event::new(EventKind::WaitReplaced, Some(step), None)], None)?;
@@ -182,9 +182,9 @@ pub(super) fn take_up(work: &mut Work<'_>, saga: &Rc<str>, release: &Plan) -> Ve
     for_all(failing.into_iter(), &mut |number| {
         // An unreadable run must not keep the saga from being defined.
         let Some(lane) = pass_over(work.conversation(number), &mut None)?.flatten() else { return Ok(()) };
-        let retry = lane.side(ROLE).and_then(|side| side.retry.as_deref()).filter(|retry| history::is_stuck(retry));
+        let retry = lane.side(ROLE).and_then(|side| side.retry.as_deref()).filter(|retry| retry.is_stuck());
         if retry.and_then(|retry| retry.reason.as_ref()).is_some_and(|reason| *reason.kind == *UNKNOWN_STEP)
-            && let Some(run) = pass_over(history::read(work, &lane), &mut None)?.flatten()
+            && let Some(run) = pass_over(history::outline(work, &lane), &mut None)?.flatten()
         {
             let step = if run.history.end().is_some() { None } else { run.step() };
             let is_undo = step.is_some() && run.cause().is_some() && matches!(run.history.next(release), Next::Undo(_));

@@ -22,7 +22,7 @@ pub(super) fn store(
     let ChangeRun { saga, id, plan: release, .. } = call;
     let refuse = |problem: &str| Err(Error::invalid_argument("step", &format!("\"{step}\" {problem}")).into());
     let run = match &lane {
-        Some(lane) => history::read(work, lane)?,
+        Some(lane) => history::outline(work, lane)?,
         None => None,
     };
     let is_awaited = run.as_ref().is_some_and(|run| run.history.waiting_for() == Some(step));

@@ -172,6 +172,20 @@ impl TestSaga {
         }
     }
 
+    /// The first page of the runs with an id, in a state or at a wait.
+    pub async fn page(
+        &self,
+        id: Option<&str>,
+        state: Option<RunState>,
+        waiting_for: Option<&str>,
+        extent: Extent,
+    ) -> Result<Vec<TestRun>> {
+        let (id, waiting_for) = (id.map(Rc::from), waiting_for.map(Rc::from));
+        let filter = RunFilter { id, state, waiting_for, release: self.plan.clone() };
+        let view = Runs(Rc::clone(&self.activation.settings.queue), filter);
+        Ok(self.activation.broker.list(view, None, extent).await?.rows.iter().map(TestRun::from).collect())
+    }
+
     async fn change(
         &self,
         id: &str,

@@ -8,7 +8,7 @@ use super::run::cancel_subject;
 use super::{history, releases, signal};
 use crate::base::{Body, Error, ErrorCode, Instant, Result};
 use crate::context::Context;
-use crate::model::lane::ROLE;
+use crate::model::lane::{ROLE, TURNED_RUNS};
 use crate::model::{Conversation, FIRST_QUEUE, Lane, QueueOptions};
 use crate::rules::definitions::define::Defining;
 use crate::rules::{lane, resume};
@@ -146,7 +146,7 @@ impl ChangeRun {
 }
 
 fn cancel(work: &mut Work<'_>, lane: Box<Conversation>, call: &ChangeRun) -> VerbResult<bool> {
-    let Some(run) = history::read(work, &lane)? else { return Ok(false) };
+    let Some(run) = history::outline(work, &lane)? else { return Ok(false) };
     if run.is_damaged || !run.history.can_turn() || run.history.added_pivot(&call.plan).is_some() {
         return Ok(false);
     }
@@ -163,7 +163,7 @@ fn cancel(work: &mut Work<'_>, lane: Box<Conversation>, call: &ChangeRun) -> Ver
 }
 
 fn abandon(work: &mut Work<'_>, lane: Box<Conversation>, release: &Plan) -> VerbResult<bool> {
-    let run = history::read(work, &lane)?;
+    let run = history::outline(work, &lane)?;
     let mut rest = Rest::Closed { keep: run.as_ref().and_then(|run| run.history.plan.keep) };
     if let Some(run) = run.as_ref().filter(|run| !run.is_damaged) {
         // Only `onEnd` is left of a run that has its end. That is given up only if it fails.
@@ -213,6 +213,8 @@ pub(crate) struct RecordStep {
     pub(crate) own: usize,
     pub(crate) ended_wait: Option<Rc<str>>,
     pub(crate) rest: Rest,
+    /// An earlier event [turns](Event::turns) the run.
+    pub(crate) has_turned: bool,
 }
 
 impl Verb for RecordStep {
@@ -225,6 +227,9 @@ impl Verb for RecordStep {
 
     fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let lane = work.require_conversation(self.lane)?;
+        if self.has_turned {
+            work.changes.notification.subjects.add(&TURNED_RUNS.into());
+        }
         // After a cancel or a signal during the attempt, the next reader decides what follows. Nothing follows `onEnd`.
         let is_final = self.events.is_empty() && matches!(self.rest, Rest::Closed { .. });
         let is_outdated = lane.require_side(ROLE)?.next_expected != self.rows && !is_final;

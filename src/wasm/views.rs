@@ -71,14 +71,11 @@ macro_rules! shared_views {
             }
 
             /// A page of a saga's runs.
-            pub fn runs(&self, saga: &str, filter: JsValue, token: JsValue) -> Promise {
+            pub fn runs(&self, saga: &str, filter: JsValue, token: JsValue, all: bool) -> Promise {
                 checked(|| {
-                    Ok(self.scope().list(
-                        Runs(saga.into(), read_or_default(&filter, "filter")?),
-                        token,
-                        false,
-                        |page| output::page(page, RawRun::from),
-                    ))
+                    Ok(self.scope().list(Runs(saga.into(), read_or_default(&filter, "filter")?), token, all, |page| {
+                        output::page(page, RawRun::from)
+                    }))
                 })
             }
 

@@ -75,8 +75,8 @@ impl<I: DeserializeOwned + 'static> Saga<I> {
         self.live(self.filter_by_id(id), |runs| runs.first().map(Run::read))
     }
 
-    /// A stream of the [`list`](Self::list) of the runs in a state, or with `None` of all runs. Each change reads the whole
-    /// list again.
+    /// A stream of the [`list`](Self::list) of the runs in a state, or with `None` of all runs. A change of the list reads
+    /// all of it again.
     pub fn watch_list(&self, state: impl Into<Option<RunState>>) -> Live<Vec<Run<I>>> {
         let filter = self.filter(runs::RunFilter { state: state.into(), ..runs::RunFilter::default() });
         self.live(filter, |runs| runs.iter().map(Run::read).collect())
@@ -98,8 +98,8 @@ impl<I: DeserializeOwned + 'static> Saga<I> {
     }
 
     fn live<V: 'static>(&self, filter: RunFilter, convert: fn(&[SagaRun]) -> V) -> Live<V> {
-        let id = filter.0.id.clone();
-        Live::new(&self.connection, &self.name, id, LiveRuns { filter, convert, runs: Vec::new() })
+        let subject = filter.0.subject();
+        Live::new(&self.connection, &self.name, subject, LiveRuns { filter, convert, runs: Vec::new() })
     }
 }
 

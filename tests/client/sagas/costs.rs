@@ -1,7 +1,9 @@
 //! What a saga asks of the storage.
 
+use futures_util::FutureExt;
+use pocket_broker::Live;
 use pocket_broker::engine::error::Error;
-use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
 
 use super::support::*;
 
@@ -77,6 +79,105 @@ async fn ended_runs_add_nothing_to_a_run_or_to_a_list_of_unended_ones(world: &Wo
     }
     assert_eq!(costs[0], costs[1]);
     assert_eq!(saga.list().state(RunState::Done).await?.len(), 202);
+    Ok(())
+}
+
+const TIP: StepName<u32> = StepName::new("tip");
+
+#[apply(scenario)]
+async fn only_a_call_that_returns_a_run_reads_its_large_bodies(world: &World) -> Result<()> {
+    let tab = world.tab().await?;
+    let saga =
+        tab.saga::<String>("large").step("a", async |_, _| Err::<(), _>(HandlerError::retry_after(HOUR, "busy")));
+    let saga = saga.wait_for(TIP).await?;
+    for id in 0..3 {
+        saga.start(id, &"x".repeat(100_000)).await?;
+    }
+    saga.stop().await;
+    world.faults.reset_counts();
+    for state in [RunState::Stuck, RunState::Compensating, RunState::Done, RunState::Undone, RunState::Abandoned] {
+        assert!(saga.list().state(state).await?.is_empty());
+    }
+    assert!(saga.signal(0, TIP, &1).await?);
+    assert_eq!(world.faults.reads_of(StoreName::Bodies), 0);
+
+    let first = saga.list().state(RunState::Running).limit(1).await?.remove(0);
+    assert_eq!((&*first.id, first.input?.len()), ("0", 100_000));
+    assert_eq!(world.faults.reads_of(StoreName::Bodies), 1);
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn pages_have_the_same_runs_as_the_whole_list(world: &World) -> Result<()> {
+    let saga = world.steps(&world.tab().await?, &["a"]).await?;
+    for id in 0..60 {
+        world.server.answer("a", [Answer::Accept, Answer::Postpone][id % 2]);
+        saga.start(id, &()).await?;
+    }
+    let ids = |runs: Vec<Run<()>>| runs.iter().map(|run| run.id.parse().unwrap()).collect::<Vec<usize>>();
+    assert_eq!(ids(saga.list().limit(99).await?), Vec::from_iter(0..60));
+    for (first, state) in [RunState::Done, RunState::Running].into_iter().enumerate() {
+        assert_eq!(ids(saga.list().state(state).limit(99).await?), Vec::from_iter((first..60).step_by(2)));
+    }
+    Ok(())
+}
+
+/// The length of a watched list, if it has changed.
+async fn news(world: &World, watch: &mut Live<Vec<Run<()>>>) -> Option<usize> {
+    world.clock.advance(Duration::ZERO).await;
+    let early = watch.next().now_or_never();
+    world.clock.advance(Duration::ZERO).await;
+    Some(early.or_else(|| watch.next().now_or_never())?.unwrap().unwrap().len())
+}
+
+#[apply(scenario)]
+async fn a_healthy_run_wakes_no_watch_of_a_list_that_it_never_enters(world: &World) -> Result<()> {
+    let tab = world.tab().await?;
+    let saga = world.steps(&tab, &["a", "b"]).await?;
+    let states = [RunState::Stuck, RunState::Compensating, RunState::Undone, RunState::Abandoned];
+    let mut watches = Vec::from(states.map(|state| saga.watch_list(state)));
+    for watch in &mut watches {
+        watch.next().await.unwrap()?;
+    }
+    saga.start(1, &()).await?;
+    assert_eq!(run(&saga).await.state, RunState::Done);
+    world.faults.reset_counts();
+    for watch in &mut watches {
+        assert_eq!(news(world, watch).await, None);
+    }
+    assert_eq!([StoreName::Members, StoreName::Messages].map(|store| world.faults.reads_of(store)), [0, 0]);
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn watches_of_lists_follow_a_run_through_each_state(world: &World) -> Result<()> {
+    use RunState::{Abandoned, Compensating, Stuck, Undone};
+    let saga = world.steps(&world.tab().await?, &["a"]).wait_for(TIP).await?;
+    let mut watches = Vec::from([Compensating, Stuck, Undone, Abandoned].map(|state| saga.watch_list(state)));
+    watches.push(saga.watch_waiting(TIP));
+    let mut lengths = [usize::MAX; 5];
+    // The clock stands still, so only a notification makes a watch read.
+    let mut expect = async |expected: [usize; 5]| {
+        for (watch, length) in watches.iter_mut().zip(&mut lengths) {
+            *length = news(world, watch).await.unwrap_or(*length);
+        }
+        assert_eq!(lengths, expected);
+    };
+    expect([0; 5]).await;
+    saga.start(1, &()).await?;
+    expect([0, 0, 0, 0, 1]).await;
+    world.server.answer("undo a", Answer::Postpone);
+    saga.cancel(1).await?;
+    expect([1, 0, 0, 0, 0]).await;
+    world.server.answer("undo a", Answer::Refuse);
+    saga.retry(1).await?;
+    expect([0, 1, 0, 0, 0]).await;
+    world.server.answer("undo a", Answer::Accept);
+    saga.retry(1).await?;
+    expect([0, 0, 1, 0, 0]).await;
+    saga.start(2, &()).await?;
+    saga.abandon(2).await?;
+    expect([0, 0, 1, 1, 0]).await;
     Ok(())
 }
 

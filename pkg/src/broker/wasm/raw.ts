@@ -188,7 +188,7 @@ export interface RawVerbs extends SharedExports {
 }
 /** The views. Those of a transaction show what its commit would leave. */
 export interface RawViews extends SharedExports {
-  runs(saga: string, filter: Rust.RunFilter, token: unknown): Promise<Rust.Page<Rust.RawRun>>;
+  runs(saga: string, filter: Rust.RunFilter, token: unknown, all: boolean): Promise<Rust.Page<Rust.RawRun>>;
   /** Without a queue: of all queues that hold failed messages. */
   select(queue: string | undefined, filter: RawFilter, token: Token, all: boolean): Promise<Rust.Page<Batch>>;
   count(queue: string, filter: RawFilter): Promise<number>;

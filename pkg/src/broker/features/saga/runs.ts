@@ -54,6 +54,14 @@ export async function runOf(
 
 export const runId = (id: unknown): string => reading(() => keyText(id, "id"));
 
+/** As `RunFilter::subject` in src/saga/runs.rs. A watch needs it before its read begins. */
+function subjectOf({ id, state, waitingFor }: RunFilter): string | undefined {
+  if (id !== undefined) return id;
+  if (waitingFor !== undefined) return "runs:waiting";
+  if (state === "stuck") return "runs:stuck";
+  return state === "compensating" || state === "undone" || state === "abandoned" ? "runs:turned" : undefined;
+}
+
 const verbsOf = (value: unknown): VerbCalls | undefined => (value as { [VERBS]?: VerbCalls })[VERBS];
 
 export function verbsFor(core: Core, tx: unknown): VerbCalls {
@@ -78,7 +86,7 @@ export class Runs implements SagaRuns {
   }
 
   async get(id: Key, views?: Views): Promise<Run | undefined> {
-    return (await this.#page({ id: runId(id) }, null, views)).rows[0];
+    return (await this.#page({ id: runId(id) }, null, true, views)).rows[0];
   }
 
   list(filter?: unknown, views?: Views): Rows<Run> {
@@ -86,9 +94,9 @@ export class Runs implements SagaRuns {
       const wanted = reading(() =>
         options(filter, "filter", { state: (state, name) => oneOf(state, name, STATES), waitingFor: text }),
       );
-      const page = await this.#page(wanted, token, views);
+      const page = await this.#page(wanted, token, all, views);
       while (all && page.next !== null) {
-        const { rows, next } = await this.#page(wanted, page.next, views);
+        const { rows, next } = await this.#page(wanted, page.next, all, views);
         page.rows.push(...rows);
         page.next = next;
       }
@@ -114,13 +122,13 @@ export class Runs implements SagaRuns {
     return this.#change(id, "abandon");
   }
 
-  async #page(filter: RunFilter, token: unknown, views: Views | undefined): Promise<Page<Run>> {
+  async #page(filter: RunFilter, token: unknown, all: boolean, views: Views | undefined): Promise<Page<Run>> {
     const core = this.#core;
-    if (!follow(views, this.name, filter.id)) noteRead(core.name);
+    if (!follow(views, this.name, subjectOf(filter))) noteRead(core.name);
     const source = (views as { [VIEWS]?: ViewCalls } | undefined)?.[VIEWS] ?? openRaw(core);
     const release = this.#release;
     const { rows, next } = await source
-      .runs(this.name, { ...filter, ...(release && { release }) }, token)
+      .runs(this.name, { ...filter, ...(release && { release }) }, token, all)
       .catch(rethrowOf(core));
     return { rows: await Promise.all(rows.map((run) => runOf(core, run, release === undefined))), next };
   }
