@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::rc::Rc;
 
-use crate::base::{Body, Value};
+use crate::base::{Body, EndpointId, Value};
 use crate::model::countdown::Countdown;
 use crate::model::lane::{ROLE, TURNED_RUNS, WAITING_RUNS};
 use crate::model::message::{self, ABOVE_ALL_ROWS};
@@ -28,9 +28,13 @@ pub(crate) fn service_of(work: &mut Work<'_>, saga: &str) -> VerbResult<u32> {
     Ok(work.look_up(|catalog| catalog.service(saga))?.number)
 }
 
+/// Where the events of a lane are in `messages`.
+pub(super) fn events(lane: EndpointId) -> Range {
+    message::keys_between(lane, Class::Received, 0, ABOVE_ALL_ROWS)
+}
+
 fn records(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Vec<Rc<Run>>> {
-    let range = message::keys_between(lane.id_of(ROLE), Class::Received, 0, ABOVE_ALL_ROWS);
-    work.read_range(StoreName::Messages, range, None, |record| Run::read(record).map(Rc::new))
+    work.read_range(StoreName::Messages, events(lane.id_of(ROLE)), None, |record| Run::read(record).map(Rc::new))
 }
 
 /// `None`: damage has taken its start.

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::rule::Rest;
 use super::run::cancel_subject;
 use super::{history, releases, signal};
-use crate::base::{Body, Error, ErrorCode, Instant, Result};
+use crate::base::{Body, EndpointId, Error, ErrorCode, Instant, Result};
 use crate::context::Context;
 use crate::model::lane::{ROLE, TURNED_RUNS};
 use crate::model::{Conversation, FIRST_QUEUE, Lane, QueueOptions};
@@ -72,8 +72,10 @@ impl Verb for ChangeRun {
                 None => self.start(work, &name, input),
             };
         }
-        // The history is read from the store.
-        work.after_others()?;
+        // The history is read from the store. The changes of other runs need no flush, so many calls share their reads.
+        if found.as_ref().is_some_and(|lane| work.changes.unchanged(lane.number).is_none()) {
+            work.after_others()?;
+        }
         let has_changed = match (&self.action, found) {
             (RunAction::Signal(step, value), lane) => signal::store(work, self, lane, step, value),
             (RunAction::Cancel, Some(lane)) if lane.closes.is_none() => cancel(work, lane, self),
@@ -88,7 +90,10 @@ impl Verb for ChangeRun {
         let catalog = context.catalog();
         let (Ok(queue), Ok(service)) = (catalog.queue(&self.saga), catalog.service(&self.saga)) else { return };
         reads.want_queue(queue.number);
-        reads.want(StoreName::Members, Lane::of_run(service.number, &self.id).name());
+        let name = Lane::of_run(service.number, &self.id);
+        let Some(conversation) = context.lanes.get(&name) else { return reads.want(StoreName::Members, name.name()) };
+        reads.want_conversation(conversation);
+        reads.want_range(StoreName::Messages, history::events(EndpointId { conversation, role: ROLE }), None);
     }
 
     fn then(change: &RunChange) -> Then {

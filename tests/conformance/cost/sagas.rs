@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use futures_util::future::{LocalBoxFuture, join};
+use futures_util::future::{LocalBoxFuture, join, try_join_all};
 use pocket_broker::engine::body::Value;
 use pocket_broker::engine::definitions::Definitions;
 use pocket_broker::engine::error::Result;
@@ -210,5 +210,28 @@ async_test! {
             }
         }
         assert!(broken.is_empty(), "transactions and records read:\n{}", broken.join("\n"));
+    }
+}
+
+async_test! {
+    async fn signals_that_are_given_together_share_their_round_trips() {
+        let mut trips = Vec::new();
+        for count in [FEW, 10 * FEW] {
+            let shop = Shop::open(Bench::memory()).await;
+            let saga = define(&Rc::new(shop.another_tab().await)).await.expect("the saga can be defined");
+            let ids: Vec<_> = (0..count).map(|id| id.to_string()).collect();
+            let wait = async {
+                try_join_all(ids.iter().map(|id| saga.start(id, Value::null(), None, None))).await.expect("they start");
+                settle().await;
+                saga.stop();
+            };
+            join(wait, saga.work()).await.1.expect("the saga works");
+            shop.counts.round_trips.set(Some(0));
+            let signals = ids.iter().chain(&ids[..1]).map(|id| saga.signal(id, "tip", Value::null(), None));
+            let taken = try_join_all(signals).await.expect("they can be signalled");
+            assert_eq!(taken.iter().position(|is_taken| !is_taken), Some(count), "only the repeat is refused");
+            trips.push(shop.counts.round_trips.get());
+        }
+        assert_eq!(trips[0], trips[1]);
     }
 }
