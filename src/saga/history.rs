@@ -11,6 +11,7 @@ use crate::model::{Class, Conversation, Due, Number, Retry, Run, Timer, due, rec
 use crate::rules::consume::Consume;
 use crate::rules::run_reader::copy_row;
 use crate::rules::{arrival, clock_skew, lane};
+use crate::saga::releases::lacks_function;
 use crate::saga::rule::Rest;
 use crate::saga::{Event, EventKind, Plan, RunHistory, SagaRun};
 use crate::store::{Key, Range, StoreName};
@@ -94,6 +95,7 @@ fn assemble(
         is_closed: lane.closes.is_some(),
         is_stuck,
         was_stuck: retry.is_some_and(|retry| retry.was_on_hold),
+        has_lacked_function: retry.is_some_and(lacks_function),
         failure: if is_damaged { Some(DAMAGED.into()) } else { retry.and_then(|retry| retry.error.clone()) },
         retry_at: if is_stuck { None } else { retry.and_then(Retry::retry_at) },
         attempts: side.attempt_counts.begun,

@@ -15,7 +15,7 @@ use super::{Event, EventKind, Function, Next, Plan, SagaRun, history};
 use crate::activation::Activation;
 use crate::base::{Instant, Notifier};
 use crate::model::lane::ROLE;
-use crate::model::{ElectionMessage, FailedCall, Notification, RoleKind};
+use crate::model::{ElectionMessage, FailedCall, Notification, Retry, RoleKind};
 use crate::rules::failures::{self, Kept};
 use crate::runtime::call::Execute;
 use crate::runtime::core::Core;
@@ -93,7 +93,7 @@ impl Releases {
         });
         let real = &core.host.pulse;
         // A run that has failed before may have been taken up by a release that is just starting.
-        let is_new = !run.was_stuck && run.failure.is_none();
+        let is_new = !run.was_stuck && !run.has_lacked_function && run.failure.is_none();
         if is_new && question.silent_at.get().is_some_and(|at| (real.clock.now() - at).abs() < PATIENCE) {
             return false;
         }
@@ -174,6 +174,11 @@ pub(super) fn wake_unknown_waits(work: &mut Work<'_>, saga: &Rc<str>, release: &
     })
 }
 
+/// Whether a run is stuck for lack of a function, or has just been [taken up](take_up) from that.
+pub(super) fn lacks_function(retry: &Retry) -> bool {
+    retry.reason.as_ref().is_some_and(|reason| *reason.kind == *UNKNOWN_STEP)
+}
+
 /// Makes those runs ready that are stuck for lack of a function that the release has.
 pub(super) fn take_up(work: &mut Work<'_>, saga: &Rc<str>, release: &Plan) -> VerbResult<()> {
     let failing = failures::conversations(work, (None, Some(saga)), Kept::InPlace, u32::MAX - 1)?.unwrap_or_default();
@@ -183,13 +188,20 @@ pub(super) fn take_up(work: &mut Work<'_>, saga: &Rc<str>, release: &Plan) -> Ve
         // An unreadable run must not keep the saga from being defined.
         let Some(lane) = pass_over(work.conversation(number), &mut None)?.flatten() else { return Ok(()) };
         let retry = lane.side(ROLE).and_then(|side| side.retry.as_deref()).filter(|retry| retry.is_stuck());
-        if retry.and_then(|retry| retry.reason.as_ref()).is_some_and(|reason| *reason.kind == *UNKNOWN_STEP)
+        if let Some(stuck) = retry.filter(|retry| lacks_function(retry))
             && let Some(run) = pass_over(history::outline(work, &lane), &mut None)?.flatten()
         {
             let step = if run.history.end().is_some() { None } else { run.step() };
             let is_undo = step.is_some() && run.cause().is_some() && matches!(run.history.next(release), Next::Undo(_));
             if own.contains(&function_name(saga, step.map_or(Function::ON_END, |step| step), is_undo)) {
                 end_backoff(work, &lane)?;
+                // This is no `retry`, which would begin an expired wait again.
+                let mut lane = work.require_conversation(number)?;
+                if let Some(retry) = &mut lane.require_side_mut(ROLE)?.retry {
+                    retry.was_on_hold = stuck.was_on_hold;
+                    retry.reason.clone_from(&stuck.reason);
+                }
+                work.save(lane);
             }
         }
         Ok(())

@@ -49,6 +49,8 @@ pub(crate) struct SagaRun {
     pub(crate) is_stuck: bool,
     /// It was stuck at the call in hand, and has been retried.
     pub(crate) was_stuck: bool,
+    /// It was stuck because no context had the function in hand.
+    pub(crate) has_lacked_function: bool,
     /// Why the last attempt at the call in hand has failed.
     pub(crate) failure: Option<Rc<str>>,
     pub(crate) retry_at: Option<Instant>,

@@ -33,6 +33,11 @@ fn sagas_end_done_undone_or_stuck() {
 }
 
 #[test]
+fn pinned_seeds_pass() {
+    run(437, None, false).expect("the check passes");
+}
+
+#[test]
 fn the_same_seed_gives_the_same_runs() {
     let [first, second] = [(); 2].map(|()| run(1, None, false).expect("the check passes"));
     assert_eq!(first, second);

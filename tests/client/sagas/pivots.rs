@@ -125,6 +125,20 @@ async fn a_retried_wait_takes_its_signal_before_any_tab_has_worked(world: &World
 }
 
 #[apply(scenario)]
+async fn a_release_that_takes_up_a_wait_is_no_retry_of_it(world: &World) -> Result<()> {
+    let old = checkout(world, &world.tab().await?).wait_for(PICKUP).timeout(HOUR).await?;
+    old.start(1, &()).await?;
+    old.stop().await;
+    let lacking = checkout(world, &world.tab().await?).await?;
+    world.clock.advance(2 * HOUR).await;
+    lacking.stop().await;
+    let restored = checkout(world, &world.tab().await?).wait_for(PICKUP).timeout(HOUR).await?;
+    assert!(!restored.signal(1, PICKUP, &()).await?);
+    assert_has(restored.result(1).await?.last_error.unwrap(), "no signal");
+    Ok(())
+}
+
+#[apply(scenario)]
 async fn a_second_pivot_and_an_undo_from_the_pivot_on_are_refused(world: &World) -> Result<()> {
     let tab = world.tab().await?;
     let cases = [
