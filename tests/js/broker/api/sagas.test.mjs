@@ -191,6 +191,26 @@ test("get and list are live with the views of a watch, and without them", async 
   await h.until(() => lives.every((live) => live.getSnapshot() === "abandoned"));
 });
 
+test("a watched list is read again for a run that enters it, and not for a healthy one", async (h, pb, t) => {
+  const steps = { a: { run: (isRefused) => isRefused && t.refuse() } };
+  const broker = await t.open();
+  const saga = await pb.saga(broker, "closing", { steps });
+  let reads = 0;
+  const lives = ["stuck", "compensating", "undone", "abandoned"].map((state) =>
+    pb.watch(broker, (views) => {
+      reads += 1;
+      return saga.list({ state }, views).toArray();
+    }),
+  );
+  for (const live of lives) h.afterwards(live.subscribe(() => {}));
+  await h.until(() => lives.every((live) => live.getSnapshot() !== undefined));
+  await saga.start(1, false);
+  await saga.result(1);
+  h.equal(reads, lives.length);
+  await saga.start(2, true);
+  await h.until(() => lives[2].getSnapshot().length === 1);
+});
+
 test("a list has all runs, oldest first, over several pages", async (h, pb, t) => {
   const saga = await pb.saga(await t.open({ storage: "memory" }), "closing", { steps: { a: { run() {} } } });
   const ids = Array.from({ length: 600 }, (_, index) => String(600 - index));
