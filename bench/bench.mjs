@@ -14,6 +14,7 @@ import { LINES as FETCH_LINK } from "./fetch-link.mjs";
 import { LINES as GROWTH } from "./growth.mjs";
 import { LINES as GUARANTEES } from "./guarantees.mjs";
 import { BACKLOG_LINES, LINES as HANDLERS } from "./handlers.mjs";
+import { LINES as LEVEL } from "./level.mjs";
 import { LINES as AGAINST_ITSELF } from "./lines.mjs";
 import { LINES as NATS } from "./nats.mjs";
 import { LINES as OUTBOX } from "./outbox.mjs";
@@ -26,7 +27,7 @@ import { LINES as TRANSMISSION } from "./transmission.mjs";
 
 const ROUNDS = 9;
 const BROWSER = navigator.userAgent.includes("Firefox") ? "firefox" : "chromium";
-const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING, ...AFTER, ...LARGE_BACKLOG, ...BESIDE, ...MANY_RUNS, ...RUST, ...RUST_APP, ...NATS];
+const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING, ...AFTER, ...LARGE_BACKLOG, ...BESIDE, ...MANY_RUNS, ...LEVEL, ...RUST, ...RUST_APP, ...NATS];
 const ALL = [...FETCH, ...FETCH_LINK, ...FETCH_BACKLOG, ...APP, ...SAGAS, ...HANDLERS, ...GUARANTEES, ...BATCHES, ...DIALOGS, ...DAYS_BACKLOG, ...RIVALS, ...OUTBOX, ...TRANSMISSION, ...BACKLOG_LINES, ...SCALE, ...AGAINST_ITSELF, ...DELAYED, ...BLOCKING, ...ON_REQUEST];
 const here = (ratio) => ratio?.[BROWSER] ?? ratio ?? null;
 /**

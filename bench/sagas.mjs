@@ -5,6 +5,7 @@ import { body, withBroker } from "./lines.mjs";
 import { check, interleave, OURS, PROBE, race } from "./measure.mjs";
 import { Dexie } from "./peers/dexie.js";
 import { withProbe } from "./probe.mjs";
+import { openTabs } from "./tabs.mjs";
 
 const RUNS = 200;
 const STEPS = ["parts", "charge", "ship", "report"];
@@ -150,6 +151,17 @@ export const LINES = [
     goal: 2,
     floor: 3,
     run: against({ Dexie: 1, "Dexie, 16 at once": 16 }, slowServer, undefined, { rounds: 3, warmUp: 0 }),
+  },
+  {
+    id: "saga-durably",
+    title: "20 runs of four steps, one at a time",
+    against: "durably on SQLocal, with the fastest of three settings",
+    goal: 2,
+    async run({ quick }) {
+      const tab = await openTabs(1, new URL("./durably-tab.mjs", import.meta.url));
+      const [measured] = await tab.call("measure", quick ? 1 : 3).finally(tab.close);
+      return measured;
+    },
   },
 ];
 

@@ -1,4 +1,5 @@
 /** What the bench needs of a server besides files: endpoints that accept anything, and the other libraries as modules. */
+import { createReadStream } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { ROOT } from "../tests/js/support/paths.mjs";
@@ -8,13 +9,18 @@ import { handleNats } from "./nats-server.mjs";
 
 const { build } = createRequire(join(ROOT, "pkg/package.json"))("esbuild");
 
+const SQLITE = "node_modules/@sqlite.org/sqlite-wasm/dist";
 const PEERS = new Map(Object.entries({
   "/bench/peers/dexie.js": 'export { Dexie, liveQuery } from "dexie"',
+  "/bench/peers/durably.js": 'export { createDurably, defineJob } from "@coji/durably"; export { SQLocalKysely } from "sqlocal/kysely"; export { z } from "zod"',
   "/bench/peers/idb.js": 'export { openDB } from "idb"',
   "/bench/peers/localforage.js": 'export { default as localForage } from "localforage"',
   "/bench/peers/nats.js": 'export { natsTransport } from "../../pkg/dist/nats.js"; export { wsconnect } from "@nats-io/nats-core"',
   "/bench/peers/tanstack.js": 'export { IndexedDBAdapter, OutboxManager } from "@tanstack/offline-transactions"',
   "/bench/peers/workbox.js": 'export { Queue, QueueStore } from "workbox-background-sync"',
+  // SQLocal and SQLite look for these beside their own code.
+  "/bench/peers/worker": 'export * from "./node_modules/sqlocal/dist/worker.js"',
+  "/bench/peers/sqlite3-opfs-async-proxy.js": `import "./${SQLITE}/sqlite3-opfs-async-proxy.js"`,
 }));
 const bundles = new Map();
 /** How long these endpoints take to answer, in milliseconds. */
@@ -23,7 +29,7 @@ const WAITS = new Map([["/bench-slow", 20], ["/bench-bulk", 100]]);
 /** As an application would ship it: minified, for production. */
 async function bundle(contents) {
   const stdin = { contents, resolveDir: join(ROOT, "tests/js") };
-  const { outputFiles } = await build({ stdin, nodePaths: [join(ROOT, "pkg/node_modules")], bundle: true, minify: true, format: "esm", conditions: ["production"], write: false });
+  const { outputFiles } = await build({ stdin, nodePaths: [join(ROOT, "pkg/node_modules")], bundle: true, minify: true, format: "esm", conditions: ["production"], ignoreAnnotations: contents.includes("node_modules"), write: false });
   return outputFiles[0].text;
 }
 
@@ -44,6 +50,14 @@ function handleArrival({ method, url }, response) {
 /** A `handle` for `serve`. */
 export function handleBench(request, response) {
   const { url } = request;
+  // SQLite's files need a SharedArrayBuffer, so its tab and workers are cross-origin isolated.
+  if (url.includes("durably-tab.mjs") || url.startsWith("/bench/peers/")) {
+    response.setHeader("Cross-Origin-Opener-Policy", "same-origin").setHeader("Cross-Origin-Embedder-Policy", "require-corp");
+  }
+  if (url === "/bench/peers/sqlite3.wasm") {
+    createReadStream(join(ROOT, "tests/js", SQLITE, "sqlite3.wasm")).pipe(response.writeHead(200, { "Content-Type": "application/wasm" }));
+    return true;
+  }
   if (url.startsWith("/bench-arrivals")) {
     handleArrival(request, response);
     return true;
