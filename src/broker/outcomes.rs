@@ -5,7 +5,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::Broker;
-use crate::base::{Error, Result, sort};
+use crate::base::{CollectVec, Error, Result, sort};
 use crate::model::{MessageRef, OutcomeState, PendingFilter};
 use crate::rules::change_log::BeginChangeLog;
 use crate::rules::outcomes::RecordOutcome;
@@ -43,7 +43,7 @@ impl Broker {
         let query =
             PendingQuery { ids: Some(ids.clone()), ..PendingQuery::new(queue, &PendingFilter::default(), None) };
         let found = self.see(ListPending(query)).await?.rows;
-        let found = sort::distinct(found.into_iter().map(|message| message.message_id).collect());
+        let found = sort::distinct(found.into_iter().map(|message| message.message_id).collect_vec());
         ids.retain(|id| found.binary_search(id).is_err());
         Ok(ids)
     }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::Broker;
-use crate::base::{Body, Decoded, Error, ErrorCode, Instant, Result};
+use crate::base::{Body, CollectVec, Decoded, Error, ErrorCode, Instant, Result};
 use crate::context::locks::Sharing;
 use crate::model::{PendingFilter, PendingMessage, PendingState, Resumed};
 use crate::rules::change_log::BeginChangeLog;
@@ -136,7 +136,7 @@ impl Broker {
     ) -> Result<u64> {
         let listed = Viewpoint::committed(&self.core).delayed_outside(queue, state, false).await?;
         let listed = listed.iter().map(PendingMessage::of_delayed).filter(|message| filter.has(message));
-        let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect();
+        let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect_vec();
         match &filter.message_id {
             Some(id) if !ids.is_empty() && self.cancel(id).await? => Ok(1),
             // It may have been dispatched meanwhile.
@@ -230,8 +230,9 @@ impl Broker {
             if tried.replace(found).is_some_and(|before| before == found || found.is_none()) {
                 return Ok(0);
             }
-            let mut count =
-                self.commit_change(queue, state, action, Target::Rows(found.flatten().into_iter().collect())).await?;
+            let mut count = self
+                .commit_change(queue, state, action, Target::Rows(found.flatten().into_iter().collect_vec()))
+                .await?;
             if action != Action::Retry && found == Some(None) {
                 count = self.cancel(id).await?.into();
             }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use litemap::LiteMap;
 
-use crate::base::{EndpointId, Map};
+use crate::base::{CollectVec, EndpointId, Map};
 use crate::model::message::{RUN_BYTES, count};
 use crate::model::{Class, Lane, ReadyEntry, Run};
 use crate::store::Key;
@@ -175,7 +175,7 @@ impl Heads {
     pub(crate) fn predict_groups(&self, queue: u32) -> Vec<Rc<str>> {
         let next = self.next.borrow();
         let Some(Expected { held, entries, groups }) = next.get(&queue) else { return Vec::new() };
-        held.iter().chain(entries.iter().take(*groups).map(|entry| &entry.group)).cloned().collect()
+        held.iter().chain(entries.iter().take(*groups).map(|entry| &entry.group)).cloned().collect_vec()
     }
 
     pub(crate) fn expect(&self, queue: u32, expected: Expected) {

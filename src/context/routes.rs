@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use crate::base::CollectVec;
 use crate::model::Services;
 
 /// The name of a route for every service that has none of its own.
@@ -29,6 +30,6 @@ impl Routes {
         if **name != *ANY {
             return Services::One(Rc::clone(name));
         }
-        Services::AllBut(self.names.borrow().iter().filter(|name| ***name != *ANY).cloned().collect())
+        Services::AllBut(self.names.borrow().iter().filter(|name| ***name != *ANY).cloned().collect_vec())
     }
 }

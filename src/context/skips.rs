@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use crate::base::{Decoded, EndpointId, Instant, Map};
+use crate::base::{CollectVec, Decoded, EndpointId, Instant, Map};
 use crate::model::rows::Arrivals;
 use crate::model::{Class, EndpointRecord, Notification};
 
@@ -105,7 +105,7 @@ impl Skips {
             .iter()
             .filter(|(_, skip)| skip.is_first)
             .map(|(id, skip)| (*id, skip.clone()))
-            .collect()
+            .collect_vec()
     }
 
     /// Whether a reader passes over an endpoint.
@@ -139,7 +139,7 @@ impl Skips {
     /// The endpoints of a queue that may have changed since their skips were checked.
     pub(crate) fn unchecked(&self, queue: u32, now: Instant) -> Vec<EndpointId> {
         let skips = self.by_endpoint.borrow();
-        skips.iter().filter(|(_, skip)| skip.queue == queue && !skip.is_trusted(now)).map(|(id, _)| *id).collect()
+        skips.iter().filter(|(_, skip)| skip.queue == queue && !skip.is_trusted(now)).map(|(id, _)| *id).collect_vec()
     }
 
     /// Compares a skip with its endpoint. Of the rows that can arrive, a system row may pass the message, and any event

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use serde::{Deserialize, Serialize};
 
 use crate::base::ids::conversation_of;
-use crate::base::{Instant, Value};
+use crate::base::{CollectVec, Instant, Value};
 use crate::model::lane::{LaneKey, LaneRecord};
 use crate::model::message::{Run, Status, count};
 use crate::model::record::{self, Fields, Read, float};
@@ -228,13 +228,13 @@ pub(crate) fn lists(from: &[Key], to: &[Key]) -> Range {
 pub(crate) fn listed(list: &Key) -> Vec<Key> {
     let Key::List(parts) = list else { return Vec::new() };
     let [_, at, stamp, names @ ..] = parts.as_slice() else { return Vec::new() };
-    names.iter().map(|name| Key::list([Key::list([name.clone()]), at.clone(), stamp.clone()])).collect()
+    names.iter().map(|name| Key::list([Key::list([name.clone()]), at.clone(), stamp.clone()])).collect_vec()
 }
 
 /// The key of a large body in the archive record with this key.
 pub(crate) fn body_key(record: &[f64], index: usize) -> Key {
     let numbers = record.iter().copied().chain([float(count(index))]).map(Key::Number);
-    Key::List([BODIES.into()].into_iter().chain(numbers).collect())
+    Key::List([BODIES.into()].into_iter().chain(numbers).collect_vec())
 }
 
 /// The keys of all large bodies in the archive records whose keys begin like this one.

@@ -10,7 +10,7 @@ use num_traits::ToPrimitive;
 use super::conversation::Interval;
 use super::delayed::Place;
 use super::record::{self, Fields, Read};
-use crate::base::{Instant, Value};
+use crate::base::{CollectVec, Instant, Value};
 
 /// How many changes the log usually keeps.
 const LENGTH: usize = 128;
@@ -50,7 +50,7 @@ impl Changed {
         match self {
             Self::Conversation(number, Interval { from, to }) if from >= to => record::value(number),
             Self::Conversation(number, Interval { from, to }) => {
-                Value::list(record::values(&[number, from, to]).collect())
+                Value::list(record::values(&[number, from, to]).collect_vec())
             }
             Self::Delayed(Place { at, stamp }) => Value::list(vec![Value::from(at), record::value(stamp)]),
             Self::Outcome(stamp) => Value::list(vec![record::value(stamp)]),
@@ -92,7 +92,7 @@ impl ChangeLog {
 
     pub(crate) fn add(&mut self, changes: &[Changed]) {
         let changes = if changes.len() > LONGEST { &[Changed::Anywhere] } else { changes };
-        let added = Value::list(changes.iter().map(|changed| changed.record()).collect());
+        let added = Value::list(changes.iter().map(|changed| changed.record()).collect_vec());
         let length = self.latest.len();
         let grows = length.max(changes.len()) > LENGTH && length + changes.len() <= LONGEST;
         let kept = if grows { length } else { LENGTH.saturating_sub(changes.len()) };

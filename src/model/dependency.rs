@@ -16,7 +16,7 @@ use serde::Deserialize;
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{EndpointId, ErrorCode, Instant, Value};
+use crate::base::{CollectVec, EndpointId, ErrorCode, Instant, Value};
 use crate::model::expiry::NEVER;
 use crate::model::failure::Thrown;
 use crate::model::message::Class;
@@ -219,7 +219,7 @@ impl Node {
         record.extend(self.message.parts().iter().map(Key::to_value));
         record.extend([
             self.rank.map_or_else(Value::null, record::value),
-            Value::list(self.waits.iter().map(wait).collect()),
+            Value::list(self.waits.iter().map(wait).collect_vec()),
             Value::from(self.time_to_live),
             record::optional(self.hold.as_deref()),
         ]);

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
-use crate::base::{Body, EndpointId, Instant, Part, Value};
+use crate::base::{Body, CollectVec, EndpointId, Instant, Part, Value};
 use crate::model::columns::{Column, Columns};
 use crate::model::expiry::NEVER;
 use crate::model::record::{self, Fields, Read, Unreadable};
@@ -109,7 +109,7 @@ impl Row {
 /// Headers as a plain object; undefined if there are none.
 pub(crate) fn header_object(headers: &[(&'static str, Rc<str>)]) -> Value {
     let fields = headers.iter().map(|(name, value)| (*name, Value::from(&**value)));
-    if headers.is_empty() { Value::undefined() } else { Value::object(fields.collect()) }
+    if headers.is_empty() { Value::undefined() } else { Value::object(fields.collect_vec()) }
 }
 
 /// A record of the store `messages`.
@@ -151,7 +151,7 @@ impl Run {
             .enumerate()
             .filter(|(_, row)| row.body.is_large())
             .map(|(index, row)| (first + count(index), row.body.value.clone()))
-            .collect();
+            .collect_vec();
         let run = Self {
             side,
             class,
@@ -160,8 +160,8 @@ impl Run {
             last: first + count(rows.len().saturating_sub(1)),
             count: rows.len(),
             sequence,
-            times: Column::of(rows.iter().map(|row| row.time).collect()),
-            expires: Column::of(rows.iter().map(|row| row.expires).collect()),
+            times: Column::of(rows.iter().map(|row| row.time).collect_vec()),
+            expires: Column::of(rows.iter().map(|row| row.expires).collect_vec()),
             columns: Columns::of(rows),
         };
         (run, large)

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::{Instant, Map, Value};
+use crate::base::{CollectVec, Instant, Map, Value};
 use crate::model::archive::DropCause;
 use crate::model::failure::{FailedCall, Recovered, Thrown};
 
@@ -166,7 +166,7 @@ impl Notification {
     /// Moves the states beyond [`STATES`] to further notifications.
     pub(crate) fn split_off_states(&mut self) -> Vec<Self> {
         let rest = self.states.split_off(self.states.len().min(STATES));
-        rest.chunks(STATES).map(|states| Self { states: states.to_vec(), ..Self::default() }).collect()
+        rest.chunks(STATES).map(|states| Self { states: states.to_vec(), ..Self::default() }).collect_vec()
     }
 
     /// Reports a change that may concern any message of a queue.

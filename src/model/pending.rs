@@ -13,7 +13,7 @@ use std::rc::Rc;
 use serde::Deserialize;
 
 use crate::base::ids::is_id;
-use crate::base::{Error, Instant, Part, Result, Value};
+use crate::base::{CollectVec, Error, Instant, Part, Result, Value};
 use crate::model::DEFAULT;
 use crate::model::attempts::Retry;
 use crate::model::change_log::Changed;
@@ -389,11 +389,11 @@ impl PendingMessage {
 
 /// The lookups of the failed messages with a key, or of all.
 pub(crate) fn failed_lookups(key: Option<&Rc<str>>) -> Range {
-    Range::prefix([Some("f".into()), key.cloned().map(Key::Text)].into_iter().flatten().collect())
+    Range::prefix([Some("f".into()), key.cloned().map(Key::Text)].into_iter().flatten().collect_vec())
 }
 
 /// The lookups of the delayed runs for a queue and one of its keys, for a queue, or of all.
 pub(crate) fn delayed_lookups(queue_and_key: &[&Rc<str>]) -> Range {
     let parts = queue_and_key.iter().map(|part| Key::Text(Rc::clone(part)));
-    Range::prefix(["k".into()].into_iter().chain(parts).collect())
+    Range::prefix(["k".into()].into_iter().chain(parts).collect_vec())
 }

@@ -4,7 +4,7 @@
 
 use litemap::LiteMap;
 
-use crate::base::{Instant, Result, Role, Value};
+use crate::base::{CollectVec, Instant, Result, Role, Value};
 use crate::model::change_log::ChangeLog;
 use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::conversation::{Conversation, State};
@@ -46,7 +46,7 @@ impl Counters {
         record.extend(record::values(&[self.ready, self.kept, self.copies, self.parked, self.held, self.outgoing]));
         record.extend(self.states.map(record::value));
         let pairs = self.trials.iter().flat_map(|(rollbacks, sides)| [*rollbacks, *sides].map(record::value));
-        record.push(Value::list(pairs.collect()));
+        record.push(Value::list(pairs.collect_vec()));
         record.push(record::value(self.epoch));
         if self.from_outside + self.failed > 0 {
             record.extend(record::values(&[self.from_outside, self.failed]));
@@ -250,12 +250,13 @@ impl Queue {
     pub(crate) fn record(&self) -> Value {
         let mut record = vec![Value::from(1u32), Value::from(self.number)];
         record.extend(record::values(&[self.stamp, self.next_order, self.end_of_orders, self.index_version]));
-        record.push(Value::list(self.services.iter().map(|(service, counters)| counters.record(*service)).collect()));
+        record
+            .push(Value::list(self.services.iter().map(|(service, counters)| counters.record(*service)).collect_vec()));
         record.push(self.oldest_due.map_or_else(Value::null, Value::from));
         let has_more = self.log.is_some() || self.dedupe_holders > 0;
         if !self.pauses.is_empty() || !self.outages.is_empty() || self.has_dependents_on_hold || has_more {
-            record.push(Value::list(self.pauses.iter().map(Pause::record).collect()));
-            record.push(Value::list(self.outages.iter().map(Outage::record).collect()));
+            record.push(Value::list(self.pauses.iter().map(Pause::record).collect_vec()));
+            record.push(Value::list(self.outages.iter().map(Outage::record).collect_vec()));
             record.push(Value::from(self.has_dependents_on_hold));
         }
         record.extend(has_more.then(|| self.log.as_ref().map_or_else(Value::undefined, ChangeLog::record)));

@@ -19,7 +19,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{EndpointId, Instant, Role, Value};
+use crate::base::{CollectVec, EndpointId, Instant, Role, Value};
 use crate::model::conversation::Conversation;
 use crate::model::record::{self, Fields, Read};
 use crate::store::{Bound, Key, Range};
@@ -249,7 +249,7 @@ impl OutgoingEntry {
     pub(crate) fn waiting(service: &str) -> Range {
         let kind = [0u32.into(), 3u32.into(), Key::from(service)];
         let behind =
-            |parts: &[Key]| Key::List(kind.iter().chain(parts).cloned().chain([Key::List(Vec::new())]).collect());
+            |parts: &[Key]| Key::List(kind.iter().chain(parts).cloned().chain([Key::List(Vec::new())]).collect_vec());
         Range { lower: Bound::Excluding(behind(&[0u32.into()])), upper: Bound::Excluding(behind(&[])) }
     }
 

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::Value;
+use crate::base::{CollectVec, Value};
 use crate::model::MessageRef;
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::{Key, Range};
@@ -64,7 +64,7 @@ impl SourceRecord {
             bytes.extend_from_slice(&receipt.key.to_be_bytes());
             bytes.extend_from_slice(receipt.id.as_bytes());
         }
-        let placeholders = self.placeholders.iter().map(|message| Key::list(message.parts()).to_value()).collect();
+        let placeholders = self.placeholders.iter().map(|message| Key::list(message.parts()).to_value()).collect_vec();
         let revision = record::value(self.checkpoint.revision);
         Value::list(vec![Value::from(1u32), revision, Value::from_bytes(&bytes), Value::list(placeholders)])
     }
@@ -78,7 +78,7 @@ impl SourceRecord {
             Some(Receipt { key: f64::from_be_bytes(*key), id: Uuid::from_slice(id).ok()? })
         };
         let checkpoint =
-            RelayCheckpoint { revision, receipts: bytes.as_chunks().0.iter().filter_map(receipt).collect() };
+            RelayCheckpoint { revision, receipts: bytes.as_chunks().0.iter().filter_map(receipt).collect_vec() };
         let message = |parts: &Value| MessageRef::read(&mut Fields::part(parts)?);
         Ok(Self { checkpoint, placeholders: fields.list()?.iter().map(message).collect::<Read<_>>()? })
     }

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::rc::Rc;
 
-use crate::base::{Decoded, EndpointId, Instant, Role, Value};
+use crate::base::{CollectVec, Decoded, EndpointId, Instant, Role, Value};
 use crate::model::archive::DropCause;
 use crate::model::attempts::Retry;
 use crate::model::columns::Column;
@@ -110,7 +110,7 @@ impl Rows {
         };
         let validations = match &types {
             Column::Same(name) => Column::Same(letter(name)),
-            Column::Each(names) => Column::Each(names.iter().map(letter).collect()),
+            Column::Each(names) => Column::Each(names.iter().map(letter).collect_vec()),
         };
         let base = owner.lane.as_ref().map_or(0, |lane| lane.base);
         // A run that is used whole needs no copy of its columns.
@@ -120,7 +120,7 @@ impl Rows {
         let retry = owner.retries.iter().find(|retry| retry.row == first).cloned().map(Box::new);
         let mut headers = cut(&run.columns.headers);
         if let Some(retry) = retry.as_ref().filter(|retry| !retry.headers.is_undefined()) {
-            let own = Value::list((0..to.saturating_sub(from)).map(|index| headers.item(index)).collect());
+            let own = Value::list((0..to.saturating_sub(from)).map(|index| headers.item(index)).collect_vec());
             headers = own.with_item(0, headers.item(0).merged(&retry.headers));
         }
         Self {
@@ -226,7 +226,7 @@ impl Rows {
 
     /// One message a row.
     pub fn messages(&self) -> Vec<Message> {
-        let mut messages: Vec<Message> = self.in_queuing_order().collect();
+        let mut messages: Vec<Message> = self.in_queuing_order().collect_vec();
         if self.is_reversed {
             messages.reverse();
         }
@@ -299,7 +299,7 @@ impl Owner {
                 .iter()
                 .flat_map(|side| side.passing.iter().chain(side.retries()))
                 .cloned()
-                .collect(),
+                .collect_vec(),
         }
     }
 }

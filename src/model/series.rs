@@ -8,7 +8,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use serde::Deserialize;
 
-use crate::base::{BLUR, Clock, Error, Instant, Means, Part, Result, Value};
+use crate::base::{BLUR, Clock, CollectVec, Error, Instant, Means, Part, Result, Value};
 use crate::model::message::header_object;
 use crate::model::record::float;
 
@@ -64,7 +64,7 @@ impl Repeat {
 }
 
 fn second_of_day(text: &str) -> Option<u64> {
-    let parts: Vec<&str> = text.trim_ascii().split(':').collect();
+    let parts: Vec<&str> = text.trim_ascii().split(':').collect_vec();
     let (hour, minute, second) = match *parts {
         [hour, minute] => (hour, minute, "00"),
         [hour, minute, second] => (hour, minute, second),

@@ -10,6 +10,7 @@
 //!
 //! Any other row is not in the queue, even if its run is still stored. An endpoint in state DO or CD has no rows.
 
+use crate::base::CollectVec;
 use crate::model::conversation::Interval;
 use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::message::{Class, Run, Status};
@@ -31,15 +32,17 @@ pub(crate) fn segments(side: &EndpointRecord, run: &Run) -> Vec<(usize, usize, S
                 .kept_intervals
                 .iter()
                 .filter_map(|interval| overlap(run, *interval, Status::RetainedReceived))
-                .collect();
+                .collect_vec();
             let unread = side.stretches(side.cursor, side.visible_end());
             found.extend(unread.into_iter().filter_map(|stretch| overlap(run, stretch, Status::Ready)));
             found
         }
         Class::Parked => whole(Status::NotYetComplete),
-        Class::Sent => {
-            side.copied_intervals.iter().filter_map(|interval| overlap(run, *interval, Status::RetainedSent)).collect()
-        }
+        Class::Sent => side
+            .copied_intervals
+            .iter()
+            .filter_map(|interval| overlap(run, *interval, Status::RetainedSent))
+            .collect_vec(),
     }
 }
 

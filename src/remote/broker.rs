@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::deliver::Deliver;
 use super::deliver::delivery::{DeliverContext, Delivery, refuse_given};
 use super::router::Transmitters;
-use crate::base::{Error, ErrorCode, Result, join_all};
+use crate::base::{CollectVec, Error, ErrorCode, Result, join_all};
 use crate::broker::Broker;
 use crate::model::definitions::check_name;
 use crate::model::{Counts, Notification};
@@ -70,7 +70,7 @@ impl Broker {
     /// Whether a route of this context has a message to send, now or after a back-off. Messages that only wait for an
     /// acknowledgement, or have no route here, do not count.
     pub async fn is_transmittable(&self) -> Result<bool> {
-        let routes = self.core.routes.names.borrow().iter().map(|name| self.core.routes.services(name)).collect();
+        let routes = self.core.routes.names.borrow().iter().map(|name| self.core.routes.services(name)).collect_vec();
         self.see(Transmittable(routes)).await
     }
 
@@ -87,7 +87,7 @@ impl Broker {
     pub fn targets(&self) -> Vec<Rc<str>> {
         let catalog = self.core.catalog();
         let services = catalog.services.iter().filter(|(_, service)| !service.contracts.is_empty());
-        services.map(|(name, _)| Rc::clone(name)).filter(|name| !catalog.queues.contains_key(name)).collect()
+        services.map(|(name, _)| Rc::clone(name)).filter(|name| !catalog.queues.contains_key(name)).collect_vec()
     }
 
     async fn transmission_queued(&self) -> Result<u64> {
@@ -118,7 +118,7 @@ impl Broker {
                 }
                 Err(refusal) => Err(refuse_given(&given, &refusal, &mut notification)),
             })
-            .collect();
+            .collect_vec();
         let dropped = crate::model::message::count(notification.dropped.len());
         self.tally.add(&Counts { dropped, ..Counts::default() });
         self.core.announce(&notification);

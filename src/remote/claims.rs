@@ -4,7 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use crate::base::Instant;
+use crate::base::{CollectVec, Instant};
 use crate::context::election::Election;
 use crate::model::Services;
 use crate::remote::route::role_of;
@@ -31,11 +31,11 @@ impl Claims {
     }
 
     pub(crate) fn services(&self) -> Vec<Rc<str>> {
-        self.held.borrow().iter().map(|(service, _)| Rc::clone(service)).collect()
+        self.held.borrow().iter().map(|(service, _)| Rc::clone(service)).collect_vec()
     }
 
     pub(crate) fn roles(&self) -> Vec<Rc<Election>> {
-        self.held.borrow().iter().map(|(_, role)| Rc::clone(role)).collect()
+        self.held.borrow().iter().map(|(_, role)| Rc::clone(role)).collect_vec()
     }
 
     /// The services to leave alone for now.
@@ -66,6 +66,6 @@ impl Claims {
     }
 
     pub(crate) fn denied_roles(&self) -> Vec<Rc<Election>> {
-        self.denied.borrow().iter().map(|service| role_of(service)).collect()
+        self.denied.borrow().iter().map(|service| role_of(service)).collect_vec()
     }
 }

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::envelope::{Acknowledgement, MessageEnvelope};
 use crate::base::ids::{is_id, text};
-use crate::base::{Body, LARGE_BODY, Part, Value};
+use crate::base::{Body, CollectVec, LARGE_BODY, Part, Value};
 use crate::model::definitions::check_name;
 use crate::model::message::{count, is_reserved_header, system};
 use crate::model::record::float;
@@ -151,7 +151,7 @@ impl GivenEnvelope {
             let is_plain = value.is_null() || value.number().is_some() || value.boolean().is_some();
             text.map(|text| Value::from(&*text)).or(is_plain.then_some(value)).map(|value| (name, value))
         };
-        Value::object(fields.into_iter().filter_map(short).collect())
+        Value::object(fields.into_iter().filter_map(short).collect_vec())
     }
 }
 

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{EndpointId, Error, ErrorCode, Instant, Role, sort};
+use crate::base::{CollectVec, EndpointId, Error, ErrorCode, Instant, Role, sort};
 use crate::model::message::count;
 use crate::model::{Class, Conversation, History, OutgoingEntry, Run, Services};
 use crate::remote::envelope::MessageEnvelope;
@@ -114,7 +114,7 @@ impl Verb for Pick {
                 handed => picked.handed.extend(handed?),
             }
         }
-        picked.deferred = large.into_iter().skip(self.large).collect();
+        picked.deferred = large.into_iter().skip(self.large).collect_vec();
         if is_missing { Err(Interrupt::NeedsRead) } else { Ok(picked) }
     }
 }

@@ -8,7 +8,7 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 
 use super::route::Route;
 use super::transmitter;
-use crate::base::{Error, join_all};
+use crate::base::{CollectVec, Error, join_all};
 use crate::context::election::Election;
 use crate::model::Tally;
 use crate::runtime::core::Core;
@@ -48,7 +48,7 @@ impl Transmitters {
 
     /// The route "*" may cover other services now.
     fn on_change(&self, core: &Core) {
-        core.routes.names.replace(self.0.borrow().iter().map(|route| Rc::clone(&route.name)).collect());
+        core.routes.names.replace(self.0.borrow().iter().map(|route| Rc::clone(&route.name)).collect_vec());
         self.on_role_lost();
     }
 
@@ -98,7 +98,7 @@ impl Background for Transmitters {
         self.routes()
             .iter()
             .flat_map(|route| std::iter::once(Rc::clone(&route.role)).chain(route.claims.roles()))
-            .collect()
+            .collect_vec()
     }
 
     fn on_role_lost(&self) {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{EndpointId, Error, Instant, Result, Role};
+use crate::base::{CollectVec, EndpointId, Error, Instant, Result, Role};
 use crate::model::archive::{
     Archived, BODIES, DropCause, Origin, ROW_COUNT_IN_KEY, body_key, body_keys, listed, lists, lookups_of_undelivered,
     target,
@@ -132,7 +132,7 @@ pub(crate) fn of_rows(
     };
     let side = EndpointId { conversation: 0, role: Role::Initiator };
     let pending = Pending { side, class: Class::Sent, service: 0, is_visible: false, first: sequence, sequence, rows };
-    Ok(pending.runs(first_order).into_iter().map(|run| Stretch::whole(run, status)).collect())
+    Ok(pending.runs(first_order).into_iter().map(|run| Stretch::whole(run, status)).collect_vec())
 }
 
 fn orders(work: &mut Work<'_>, service: u32, rows: u64) -> VerbResult<u64> {
@@ -205,7 +205,7 @@ pub(crate) fn keep_undelivered(work: &mut Work<'_>, handle: &str) -> VerbResult<
     }
     let range = lookups_of_undelivered(Some(handle));
     let stored = work.get_keys(StoreName::Archive, range.clone(), None)?;
-    let mut lookups: Vec<Key> = stored.iter().filter_map(Key::from_value).collect();
+    let mut lookups: Vec<Key> = stored.iter().filter_map(Key::from_value).collect_vec();
     lookups.extend(work.changes.dropped_rows.iter().map(|(key, _)| key).filter(|key| range.contains(key)).cloned());
     for (at, stamp) in lookups.iter().filter_map(target) {
         work.drop_due(&end_of_term(at, stamp.to_u64().unwrap_or_default()));
@@ -251,13 +251,13 @@ pub(crate) fn received(work: &mut Work<'_>, consume: &Consume) -> VerbResult<()>
         return Ok(());
     }
     let key = |number: u64| Range::only(&message::key(id, Class::System, number));
-    let mut ranges: Vec<Range> = consume.system.iter().map(|(_, number)| key(*number)).collect();
+    let mut ranges: Vec<Range> = consume.system.iter().map(|(_, number)| key(*number)).collect_vec();
     if let Some(last) = consume.runs.last() {
         ranges.push(message::keys_between(id, Class::Received, consume.from, last.last));
     }
     let pick = |run: &Run| match run.class {
         Class::System if consume.has((Class::System, run.last)) => vec![(0, run.count, Status::RetainedReceived)],
-        Class::Received => run.between(consume.from, consume.to, Status::RetainedReceived).into_iter().collect(),
+        Class::Received => run.between(consume.from, consume.to, Status::RetainedReceived).into_iter().collect_vec(),
         _ => Vec::new(),
     };
     let stretches = collect(work, &conversation, id.role, &ranges, &pick)?;
@@ -286,7 +286,7 @@ fn prefix_of(end: Instant, stamp: u64) -> Vec<Key> {
 
 fn delete_lookups(work: &mut Work<'_>, lists: Range) -> VerbResult<()> {
     let keys = work.get_keys(StoreName::Archive, lists.clone(), None)?;
-    let lookups: Vec<Key> = keys.iter().filter_map(Key::from_value).flat_map(|list| listed(&list)).collect();
+    let lookups: Vec<Key> = keys.iter().filter_map(Key::from_value).flat_map(|list| listed(&list)).collect_vec();
     for lookup in &lookups {
         work.write(Change::Delete(StoreName::Archive, lookup.clone()));
     }

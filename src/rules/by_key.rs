@@ -6,7 +6,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
-use crate::base::Value;
+use crate::base::{CollectVec, Value};
 use crate::model::delayed::run::Run;
 use crate::model::lane::{LaneRecord, ROLE, named, names_of_key};
 use crate::model::pending::{delayed_lookups, failed_lookups};
@@ -21,7 +21,7 @@ pub(crate) fn lanes(work: &mut Work<'_>, service: Option<u32>, key: &Rc<str>) ->
     // Both are requested before the first `?`, so that they share one read phase.
     let own = names.clone().map(|names| work.read_range(StoreName::Members, names, None, named));
     let failed = work.member_keys(failed_lookups(Some(key)), None);
-    let mut numbers: Vec<u64> = failed?.iter().filter_map(failed_lane).collect();
+    let mut numbers: Vec<u64> = failed?.iter().filter_map(failed_lane).collect_vec();
     numbers.extend(own.transpose()?.unwrap_or_default());
     // Lanes that the same commit has begun are not stored yet.
     for (_, begun) in names.iter().flat_map(|names| names.entries_of(&work.changes.lanes)) {
@@ -94,7 +94,7 @@ pub(crate) fn pending(work: &mut Work<'_>, Dependency { queue, key }: &Dependenc
 
     let changed = &work.changes.delayed;
     let stored = runs?.into_iter().flat_map(|run| run.messages).map(|delayed| delayed.id);
-    let mut delayed: Vec<Uuid> = stored.filter(|id| !changed.contains_key(id)).collect();
+    let mut delayed: Vec<Uuid> = stored.filter(|id| !changed.contains_key(id)).collect_vec();
     let own = Some((Rc::clone(queue), Some(Rc::clone(key))));
     let mut is_in_custom_store = names?.iter().any(|(id, name)| name.lane == own && !changed.contains_key(id));
     for added in changed.values().filter_map(|shift| shift.to.as_ref()) {

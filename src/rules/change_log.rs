@@ -5,7 +5,7 @@
 
 use std::rc::Rc;
 
-use crate::base::Role;
+use crate::base::{CollectVec, Role};
 use crate::model::change_log::{ChangeLog, Changed};
 use crate::model::{Conversation, Delayed, EndpointRecord, FIRST_QUEUE, Interval};
 use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
@@ -66,7 +66,7 @@ pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     let number_of = |name: &Rc<str>| catalog.queues.get(name).map_or(FIRST_QUEUE, |queue| queue.number);
     work.need([], all.iter().map(|(name, _)| number_of(name)))?;
     while let Some((name, _)) = all.first().cloned() {
-        let mut changes: Vec<Changed> = all.extract_if(.., |(own, _)| *own == name).map(|(_, one)| one).collect();
+        let mut changes: Vec<Changed> = all.extract_if(.., |(own, _)| *own == name).map(|(_, one)| one).collect_vec();
         changes.dedup();
         if work.queue(number_of(&name))?.log.is_some() && catalog.queues.contains_key(&name) {
             work.change_queue(number_of(&name), |queue| {

@@ -12,7 +12,7 @@
 //! reads its clock at least once a minute, so it may miss a smaller change. A clock that is set forward can't be told
 //! from sleep, so that counts as time that has passed.
 
-use crate::base::{BLUR, Body, Clock, EndpointId, Instant, Result, Value};
+use crate::base::{BLUR, Body, Clock, CollectVec, EndpointId, Instant, Result, Value};
 use crate::model::countdown::Countdown;
 use crate::model::delayed::run::Run;
 use crate::model::delayed::{Place, all_messages};
@@ -150,7 +150,7 @@ impl Scan {
         let is_wait = |due: &Due| {
             due.at < NEVER && matches!(due.kind, DueKind::Retry | DueKind::PutBack | DueKind::Delivery | DueKind::Timer)
         };
-        let waits: Vec<Due> = keys.iter().filter_map(Due::read).filter(is_wait).collect();
+        let waits: Vec<Due> = keys.iter().filter_map(Due::read).filter(is_wait).collect_vec();
         let records = read(work, StoreName::Due, waits.iter().map(Due::key))?;
         // If a conversation is unreadable, its repair deletes the due row.
         for_all(waits.iter().zip(records), &mut |(due, record)| {

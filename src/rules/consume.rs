@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{EndpointId, Error, ErrorCode, Role};
+use crate::base::{CollectVec, EndpointId, Error, ErrorCode, Role};
 use crate::model::{Class, Conversation, EndpointRecord, Interval, System, message};
 use crate::rules::{poison, retry_state, sweep};
 use crate::store::{Change, StoreName};
@@ -116,9 +116,9 @@ impl Consume {
             group: Rc::clone(&self.group),
             from,
             to: from + u64::from(system.is_none()),
-            system: system.into_iter().collect(),
+            system: system.into_iter().collect_vec(),
             ids: if is_enqueued { vec![id] } else { Vec::new() },
-            runs: run.into_iter().collect(),
+            runs: run.into_iter().collect_vec(),
             ..*self
         }
     }
@@ -209,13 +209,14 @@ impl Consume {
         let is_kept = |run: &ConsumedRun| {
             side.kept_intervals.iter().any(|Interval { from, to }| *from <= run.last && run.first < *to)
         };
-        let gone: Vec<&ConsumedRun> = self.runs.iter().filter(|run| run.last < side.cursor && !is_kept(run)).collect();
+        let gone: Vec<&ConsumedRun> =
+            self.runs.iter().filter(|run| run.last < side.cursor && !is_kept(run)).collect_vec();
         let (Some(first), Some(last)) = (gone.first(), gone.last()) else { return };
         // One range covers them, unless a retained run lies between them.
         let ranges = if gone.len() == self.runs.len() || side.kept_intervals.is_empty() {
             vec![(first.first, last.last)]
         } else {
-            gone.iter().map(|run| (run.first, run.last)).collect()
+            gone.iter().map(|run| (run.first, run.last)).collect_vec()
         };
         for (from, to) in ranges {
             work.write(if gone.len() == 1 {

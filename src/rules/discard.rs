@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use crate::base::CollectVec;
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, System};
 use crate::rules::removal::remove;
@@ -14,10 +15,10 @@ pub(crate) fn rows(work: &mut Work<'_>, lane: &Conversation, class: Class, from:
     let id = lane.id_of(ROLE);
     let Some(side) = lane.side(ROLE) else { return Ok(0) };
     let (source, numbers): (_, Vec<u64>) = match (lane.failed(), class) {
-        (Some(failed), Class::Received) => (Rc::clone(&failed.handle), (side.cursor..side.next_expected).collect()),
+        (Some(failed), Class::Received) => (Rc::clone(&failed.handle), (side.cursor..side.next_expected).collect_vec()),
         (_, Class::System) => {
             let returned = side.system.iter().filter(|row| row.kind == System::Returned);
-            (lane.handle(ROLE), returned.map(|row| row.number).collect())
+            (lane.handle(ROLE), returned.map(|row| row.number).collect_vec())
         }
         _ => return remove(work, id, class, from, to),
     };

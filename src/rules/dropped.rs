@@ -5,7 +5,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Role, Value};
+use crate::base::{CollectVec, EndpointId, Role, Value};
 use crate::model::archive::{DropCause, Origin};
 use crate::model::message::{self, ABOVE_ALL_ROWS, count, system};
 use crate::model::{Class, Conversation, Dropped, EndpointRecord, Interval, Row, Run, State, Status, record};
@@ -110,7 +110,7 @@ impl Tail {
         };
         let pick = |run: &Run| {
             let found = stretches.iter().filter_map(|rows| run.between(rows.from, rows.to, status));
-            if run.class == self.class { found.collect() } else { Vec::new() }
+            if run.class == self.class { found.collect_vec() } else { Vec::new() }
         };
         let stretches = archive::collect(work, conversation, self.side.role, &[self.keys()], &pick)?;
         drop_stretches(work, &archive::origin(work, conversation, role), stretches, why)
@@ -127,7 +127,7 @@ pub(crate) fn want_unsent(work: &mut Work<'_>, conversation: &Conversation) {
 }
 
 fn drop_stretches(work: &mut Work<'_>, origin: &Origin, stretches: Vec<Stretch>, why: Why<'_>) -> VerbResult<()> {
-    let lost: Vec<Stretch> = stretches.iter().filter_map(|stretch| lost_part(stretch, why.0)).collect();
+    let lost: Vec<Stretch> = stretches.iter().filter_map(|stretch| lost_part(stretch, why.0)).collect_vec();
     report(work, origin, &lost, why);
     archive::put(work, origin, &lost, Term::Limited).map(drop)
 }

@@ -8,7 +8,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Instant, sort};
+use crate::base::{CollectVec, EndpointId, Instant, sort};
 use crate::model::dependency::Node;
 use crate::model::lane::ROLE;
 use crate::model::message::system;
@@ -66,7 +66,7 @@ impl Unread {
             fence: side.fence,
             from: side.cursor,
             to: side.cursor + u64::from(!is_system),
-            system: kind.filter(|_| is_system).map(|kind| (kind, self.number)).into_iter().collect(),
+            system: kind.filter(|_| is_system).map(|kind| (kind, self.number)).into_iter().collect_vec(),
             runs: (!is_system)
                 .then(|| ConsumedRun {
                     first: run.first(),
@@ -75,7 +75,7 @@ impl Unread {
                     last_order: run.last_order(),
                 })
                 .into_iter()
-                .collect(),
+                .collect_vec(),
             ids: Vec::new(),
             left: None,
             is_lane: conversation.lane.is_some(),

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::ids::text;
-use crate::base::{Value, sort};
+use crate::base::{CollectVec, Value, sort};
 use crate::model::failure_lookup::{self, FailureLookup};
 use crate::model::message::count;
 use crate::model::{Conversation, PendingState, record};
@@ -17,7 +17,7 @@ pub(crate) const PAGE: u32 = 256;
 /// Makes the lookups match the changed conversations. It must come before their new rows are written.
 pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
-    let changed: Vec<_> = changed.map(|cached| (cached.stored.clone(), cached.current.clone())).collect();
+    let changed: Vec<_> = changed.map(|cached| (cached.stored.clone(), cached.current.clone())).collect_vec();
     for_all(changed.iter(), &mut |(stored, current)| update(work, stored.as_deref(), current.as_deref()))
 }
 
@@ -90,5 +90,5 @@ fn in_place(work: &mut Work<'_>, queue: &str) -> VerbResult<Vec<Range>> {
     // Any queue's record shows whether the catalog is current.
     work.queue(number.unwrap_or(crate::model::FIRST_QUEUE))?;
     let services = number.into_iter().flat_map(|number| work.catalog.services_on(number));
-    Ok(services.map(|service| failure_lookup::of_source(service.number.into())).collect())
+    Ok(services.map(|service| failure_lookup::of_source(service.number.into())).collect_vec())
 }

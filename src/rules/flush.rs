@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, Map, Role};
+use crate::base::{CollectVec, EndpointId, Error, Map, Role};
 use crate::model::record::float;
 use crate::model::{Class, Lane, message};
 use crate::rules::delayed::pending::flush_delayed;
@@ -38,7 +38,7 @@ fn write_dropped_rows(work: &mut Work<'_>) {
 }
 
 fn flush_conversations(work: &mut Work<'_>, arrivals: &Map<EndpointId, u64>) -> VerbResult<()> {
-    let changed: Vec<u64> = work.changes.changed().map(|(number, _)| *number).collect();
+    let changed: Vec<u64> = work.changes.changed().map(|(number, _)| *number).collect_vec();
     for number in changed {
         for role in [Role::Initiator, Role::Target] {
             let id = EndpointId { conversation: number, role };
@@ -87,7 +87,7 @@ fn remove_empty_lanes(work: &mut Work<'_>) -> VerbResult<()> {
     let changed = work.changes.changed().map(|(_, cached)| cached);
     let lanes = changed.filter_map(|cached| cached.current.as_ref());
     let lanes = lanes.filter(|lane| !work.changes.spared_lanes.contains(&lane.number));
-    let empty: Vec<_> = lanes.filter(|conversation| conversation.is_empty_lane()).cloned().collect();
+    let empty: Vec<_> = lanes.filter(|conversation| conversation.is_empty_lane()).cloned().collect_vec();
     for_all(empty.into_iter(), &mut |conversation| {
         if lane::keeps_state(work, &conversation)? { Ok(()) } else { lane::remove(work, conversation.boxed()) }
     })

@@ -6,7 +6,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, Role, sort};
+use crate::base::{CollectVec, EndpointId, Error, Role, sort};
 use crate::model::lane::{named, names_of_key};
 use crate::model::message::count;
 use crate::model::record::{self, float};
@@ -48,7 +48,7 @@ pub(crate) fn describe(work: &mut Work<'_>, handle: &str, row: (Class, u64), fai
 /// The due rows of the holds, from this stamp on.
 fn due_rows(work: &mut Work<'_>, from: u64, limit: Option<u32>) -> VerbResult<Vec<Due>> {
     let range = Range { lower: Bound::Including(Key::list([NEVER.into(), float(from).into()])), ..Range::all() };
-    Ok(work.get_keys(StoreName::Due, range, limit)?.iter().filter_map(Due::read).collect())
+    Ok(work.get_keys(StoreName::Due, range, limit)?.iter().filter_map(Due::read).collect_vec())
 }
 
 /// How many there are. It reads only their keys.

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::EndpointId;
+use crate::base::{CollectVec, EndpointId};
 use crate::context::cache::IndexChange;
 use crate::model::{Conversation, Due, EndpointRecord, HeldEntry, OutgoingEntry, ReadyEntry, record};
 use crate::store::{Change, StoreName};
@@ -62,7 +62,7 @@ fn forget_passing(work: &mut Work<'_>, id: EndpointId) {
         return;
     };
     let gone = side.passing.extract_if(.., |retry| side.system.iter().all(|row| row.number != retry.row.1));
-    for until in gone.filter_map(|retry| retry.until).collect::<Vec<_>>() {
+    for until in gone.filter_map(|retry| retry.until).collect_vec() {
         work.drop_due(&Due::retry(id, until));
     }
 }

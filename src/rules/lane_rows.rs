@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::base::Body;
+use crate::base::{Body, CollectVec};
 use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::{Class, Conversation, MessageRef, Row, Run, System};
@@ -20,7 +20,7 @@ pub(crate) fn messages(
     numbers: Range<u64>,
 ) -> VerbResult<Vec<(u64, MessageRef)>> {
     let rows = without_bodies(work, lane, class, numbers)?;
-    Ok(rows.into_iter().filter_map(|(number, row)| Some((number, lane.message(row.id)?))).collect())
+    Ok(rows.into_iter().filter_map(|(number, row)| Some((number, lane.message(row.id)?))).collect_vec())
 }
 
 /// These rows with their numbers. No body is read.

@@ -1,6 +1,6 @@
 //! What becomes of an endpoint's rows at END: unread messages are dropped, and retained ones are archived or deleted.
 
-use crate::base::{EndpointId, Role};
+use crate::base::{CollectVec, EndpointId, Role};
 use crate::model::archive::DropCause;
 use crate::model::message::{self, ABOVE_ALL_ROWS, count, system};
 use crate::model::visibility::segments;
@@ -122,7 +122,7 @@ impl Leftovers<'_> {
             message::key(id, Class::Received, side.cursor),
             message::key(id, Class::Parked, ABOVE_ALL_ROWS),
         );
-        side.system.first().map(|first| tail(Class::System, first.number)).into_iter().chain([unread]).collect()
+        side.system.first().map(|first| tail(Class::System, first.number)).into_iter().chain([unread]).collect_vec()
     }
 
     /// How many stored rows are archived, by the endpoint's counters.

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, Role, Value};
+use crate::base::{CollectVec, EndpointId, Error, Role, Value};
 use crate::model::message::{count, system};
 use crate::model::{
     Class, Conversation, Due, DueKind, EndpointRecord, FIRST_QUEUE, OutgoingEntry, Row, Run, State, ready_index,
@@ -128,7 +128,7 @@ pub(crate) fn deliver_batch(work: &mut Work<'_>, due: &Due) -> VerbResult<Progre
         range.lower = Bound::Excluding(cursor.clone());
     }
     let entries = work.get_keys(StoreName::Turns, range, Some(ENTRIES))?;
-    let entries: Vec<Key> = entries.iter().filter_map(Key::from_value).collect();
+    let entries: Vec<Key> = entries.iter().filter_map(Key::from_value).collect_vec();
     let mut rows = 0;
     let mut is_more = count(entries.len()) == u64::from(ENTRIES);
     for (entry, share) in entries.iter().zip(shares(work, &entries)?) {
@@ -179,7 +179,7 @@ struct Arriving {
 
 /// Reads the share of each entry, all in the same read phases.
 fn shares(work: &mut Work<'_>, entries: &[Key]) -> VerbResult<Vec<Share>> {
-    let sides: Vec<EndpointId> = entries.iter().filter_map(ready_index::side_of).collect();
+    let sides: Vec<EndpointId> = entries.iter().filter_map(ready_index::side_of).collect_vec();
     work.need(sides.iter().map(|side| side.conversation), [])?;
     let (mut shares, mut left, mut is_missing) = (Vec::new(), RUNS, false);
     for id in sides {
@@ -299,7 +299,7 @@ fn acknowledge(
     if outgoing.acknowledged >= side.next_send {
         side.outgoing = None;
     }
-    for run in runs.iter().filter(|run| !side.needs(run)).collect::<Vec<_>>() {
+    for run in runs.iter().filter(|run| !side.needs(run)).collect_vec() {
         side.runs = side.runs.saturating_sub(1);
         retention::delete(work, run, side);
     }

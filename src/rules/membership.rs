@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Body, Decoded, EndpointId, Error, ErrorCode, Result, Role, Value};
+use crate::base::{Body, CollectVec, Decoded, EndpointId, Error, ErrorCode, Result, Role, Value};
 use crate::model::message::count;
 use crate::model::record::{float, value};
 use crate::model::{Conversation, Fields, Read};
@@ -129,7 +129,7 @@ fn some_members(work: &mut Work<'_>, group: &str) -> VerbResult<Vec<EndpointId>>
 }
 
 fn sides(keys: &[Value]) -> Vec<EndpointId> {
-    keys.iter().filter_map(|key| Some(read_member(&Key::from_value(key)?)?.1)).collect()
+    keys.iter().filter_map(|key| Some(read_member(&Key::from_value(key)?)?.1)).collect_vec()
 }
 
 /// Applies the leaves of this unit of work to stored members, and adds up to `most` of its joins.

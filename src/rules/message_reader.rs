@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use crate::base::{EndpointId, Error, Result, sort};
+use crate::base::{CollectVec, EndpointId, Error, Result, sort};
 use crate::model::delayed::run::read_ids;
 use crate::model::message::{ABOVE_ALL_ROWS, count};
 use crate::model::{Class, Conversation, Owner, Rows, Run, Status, System};
@@ -85,7 +85,7 @@ pub(crate) fn readable(
     let taken = work.changes.taken.get(&id);
     let system = side.system.iter().filter(|row| !row.held && taken.is_none_or(|taken| !taken.has(row)));
     let system = system.filter(|row| !is_stopped || (reader.is_handler && side.passes(row)));
-    let mut system: Vec<_> = system.map(|row| (row.kind, row.number)).collect();
+    let mut system: Vec<_> = system.map(|row| (row.kind, row.number)).collect_vec();
     sort::ascending(&mut system);
     let from = taken.map_or(side.cursor, |taken| side.skip_gap(taken.cursor.max(side.cursor)));
     let to = if is_stopped {
@@ -169,7 +169,7 @@ fn read_allowed(
     let system = reading_order::place(work, (id, side), reader, &system, end);
     let mut system = system.map_err(|interrupt| interrupt.about(&owner.handle))?;
     loop {
-        let first = system.extract_if(.., |placed| placed.before <= from).map(|placed| placed.row).collect();
+        let first = system.extract_if(.., |placed| placed.before <= from).map(|placed| placed.row).collect_vec();
         let to = side.gaps.iter().find(|gap| gap.from >= from).map_or(end, |gap| gap.from.min(end));
         let to = system.first().map_or(to, |next| next.before.min(to));
         let stretch = Readable { from, to, system: first };

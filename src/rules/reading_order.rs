@@ -3,7 +3,7 @@
 //! RECEIVE gives them first, as Service Broker does. A handler gets a DialogTimer or an Error after the messages that
 //! arrived before it, with two exceptions: the Error of a lifetime comes first, and neither waits for a row that is failing.
 
-use crate::base::{EndpointId, sort};
+use crate::base::{CollectVec, EndpointId, sort};
 use crate::model::conversation::endpoint::LastError;
 use crate::model::{Class, EndpointRecord, Retry, System};
 use crate::rules::dropped::LIFETIME_ENDED;
@@ -53,7 +53,8 @@ pub(crate) fn place(
     system: &[(System, u64)],
     end: u64,
 ) -> VerbResult<Vec<Placed>> {
-    let mut placed: Vec<_> = system.iter().map(|row| Placed { before: 0, rank: Rank::Returned, row: *row }).collect();
+    let mut placed: Vec<_> =
+        system.iter().map(|row| Placed { before: 0, rank: Rank::Returned, row: *row }).collect_vec();
     if !reader.is_handler {
         return Ok(placed);
     }

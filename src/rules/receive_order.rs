@@ -11,7 +11,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error};
+use crate::base::{CollectVec, EndpointId, Error};
 use crate::context::cache::{Expected, HEAD, Head};
 use crate::model::ReadyEntry;
 use crate::model::message::count;
@@ -313,7 +313,7 @@ impl ReceiveOrder {
     pub(crate) fn read_lanes(mut self, work: &mut Work<'_>, lanes: usize) -> VerbResult<Self> {
         self.read_free(work, count(lanes))?;
         let free = self.walk.entries.iter().filter(|entry| self.is_available(work, entry));
-        let sides: Vec<_> = free.take(lanes).map(|entry| entry.side).collect();
+        let sides: Vec<_> = free.take(lanes).map(|entry| entry.side).collect_vec();
         work.need(sides.iter().map(|side| side.conversation), [])?;
         for_all(sides.into_iter(), &mut |side| match work.conversation(side.conversation)? {
             Some(lane) => first_order(work, &lane, side).map(drop),

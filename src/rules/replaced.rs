@@ -12,7 +12,7 @@ use std::ops::Range;
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{EndpointId, Error, sort};
+use crate::base::{CollectVec, EndpointId, Error, sort};
 use crate::model::conversation::attempted::Replaced;
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, EndpointRecord, Finished, InFlight, MessageRef, OutcomeState};
@@ -35,7 +35,7 @@ pub(crate) fn note_cancelled(work: &mut Work<'_>, number: u64, class: Class, row
     let Some(mut lane) = work.conversation(number)? else { return Ok(()) };
     let side = lane.require_side(ROLE)?;
     let is_meant = |row: &(Class, u64)| row.0 == class && rows.contains(&row.1) && !side.is_replaced(*row);
-    let running: Vec<_> = side.rows_in_flight().filter(is_meant).collect();
+    let running: Vec<_> = side.rows_in_flight().filter(is_meant).collect_vec();
     let Some((first, last)) = running.first().zip(running.last()) else { return Ok(()) };
     finish::free_dedupe_keys(work, &lane, class, first.1..last.1 + 1)?;
     let cancelled = &mut lane.require_side_mut(ROLE)?.attempted.cancelled;
@@ -104,7 +104,7 @@ pub(crate) fn end(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> 
 }
 
 fn cancelled(lane: &Conversation) -> Vec<(Class, u64)> {
-    lane.side(ROLE).into_iter().flat_map(EndpointRecord::cancelled_rows).collect()
+    lane.side(ROLE).into_iter().flat_map(EndpointRecord::cancelled_rows).collect_vec()
 }
 
 fn cancel(work: &mut Work<'_>, lane: &Conversation, class: Class, rows: Range<u64>) -> VerbResult<()> {

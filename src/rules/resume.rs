@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use crate::base::{Decoded, EndpointId, Error, Instant};
+use crate::base::{CollectVec, Decoded, EndpointId, Error, Instant};
 use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::{Class, Due, NEVER, Reason, Retry, RowAddress};
@@ -41,7 +41,7 @@ impl Verb for Resume {
             Self::All { failed_in } => {
                 // Holds are last, and are left out.
                 let range = Range { upper: Bound::Excluding(Key::list([NEVER.into()])), ..Range::all() };
-                (work.get_keys(StoreName::Due, range, None)?.iter().filter_map(Due::waiting).collect(), failed_in)
+                (work.get_keys(StoreName::Due, range, None)?.iter().filter_map(Due::waiting).collect_vec(), failed_in)
             }
             Self::Destination { queue, destination } => {
                 let number = work.look_up(|catalog| catalog.queue(queue))?.number;
@@ -50,7 +50,7 @@ impl Verb for Resume {
             }
             Self::Parked(saga) => return parked(work, saga),
             Self::Conversations(handles) => {
-                (handles.iter().filter_map(|handle| Some(Decoded::parse(handle)?.side)).collect(), &[])
+                (handles.iter().filter_map(|handle| Some(Decoded::parse(handle)?.side)).collect_vec(), &[])
             }
         };
         Ok(!resume(work, &sides, failed_in)?.is_empty())

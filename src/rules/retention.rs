@@ -14,7 +14,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{BLUR, EndpointId, Instant};
+use crate::base::{BLUR, CollectVec, EndpointId, Instant};
 use crate::model::message::{self, count};
 use crate::model::record::{self, float};
 use crate::model::visibility::segments;
@@ -31,7 +31,7 @@ const CHECKS_PER_MAX_AGE: f64 = 64.0;
 
 /// Applies the limits of the queues that a commit touched, after its other writes. Returns whether anything changed.
 pub(crate) fn enforce_limits(work: &mut Work<'_>) -> VerbResult<bool> {
-    let numbers: Vec<u32> = work.changes.queues.keys().copied().collect();
+    let numbers: Vec<u32> = work.changes.queues.keys().copied().collect_vec();
     let effects_before = work.changes.effects;
     for number in numbers {
         let Some(queue) = work.catalog.queue_by_number(number).cloned() else { continue };
@@ -160,7 +160,7 @@ impl Trim {
             if work.queue_of(side.service)?.archive {
                 let shared = Rc::new(run.clone());
                 let rows: Vec<_> =
-                    dropped.segments.iter().map(|rows| Stretch::stored(Rc::clone(&shared), *rows)).collect();
+                    dropped.segments.iter().map(|rows| Stretch::stored(Rc::clone(&shared), *rows)).collect_vec();
                 archive::put(work, &archive::origin(work, &conversation, run.side.role), &rows, Term::UntilPurged)?;
             }
             work.save(conversation);
@@ -204,7 +204,7 @@ struct QueueScan {
 
 impl QueueScan {
     fn new(work: &Work<'_>, queue: u32) -> Self {
-        let services = work.catalog.services_on(queue).map(|service| ServiceScan::new(service.number)).collect();
+        let services = work.catalog.services_on(queue).map(|service| ServiceScan::new(service.number)).collect_vec();
         Self { services, pages_left: PAGES_PER_COMMIT }
     }
 

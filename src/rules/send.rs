@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use crate::base::Role;
+use crate::base::{CollectVec, Role};
 use crate::model::message::{self, count};
 use crate::model::{Class, Conversation, EndpointRecord, Outgoing, Row, State, Status};
 use crate::rules::archive::{self, Term};
@@ -145,7 +145,7 @@ pub(crate) fn append_last_word(
         outgoing.acknowledged = next;
         outgoing.end_hold();
         outgoing.is_last_word |= has_row;
-        let copied: Vec<_> = side.copied_intervals.iter().map(|interval| (interval.from, interval.to)).collect();
+        let copied: Vec<_> = side.copied_intervals.iter().map(|interval| (interval.from, interval.to)).collect_vec();
         let is_copied = |number: u64| copied.iter().any(|(from, to)| (*from..*to).contains(&number));
         work.changes
             .drop_rows(&|pending| pending.side == id && pending.class == Class::Sent && !is_copied(pending.first));

@@ -2,7 +2,7 @@
 //! comes. Meanwhile its messages can be cancelled or replaced, and do not count as possibly applied if the tab dies.
 //! If a full disk took no mark when the messages were received, the end of the wait is a second chance to store one.
 
-use crate::base::{EndpointId, Error, ErrorCode};
+use crate::base::{CollectVec, EndpointId, Error, ErrorCode};
 use crate::model::{EndpointRecord, InFlight};
 use crate::rules::consume::Consume;
 use crate::rules::{removal, replaced};
@@ -53,7 +53,7 @@ impl Verb for SetWaiting {
             work.changes.notification.touch(&queue.name);
             work.save(lane);
         }
-        replaced::end_unmarked(work, &self.received.iter().map(|consume| consume.side).collect::<Vec<_>>())
+        replaced::end_unmarked(work, &self.received.iter().map(|consume| consume.side).collect_vec())
     }
 }
 

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::ids::text;
-use crate::base::{Body, Result, Value};
+use crate::base::{Body, CollectVec, Result, Value};
 use crate::model::archive::{self, Archived};
 use crate::model::failure_lookup::FailureLookup;
 use crate::model::message::{self, ABOVE_ALL_ROWS};
@@ -34,7 +34,7 @@ pub(crate) fn missing(birth: &Value) -> Vec<Lookups> {
     // The birth record of format 1 has no number.
     let format = birth.item(3).number().and_then(|number| number.to_u32()).unwrap_or(1);
     let since = [(Lookups::Handoffs, 2), (Lookups::Failures, 6), (Lookups::Delayed, 6), (Lookups::Archive, 6)];
-    since.into_iter().filter(|(_, since)| format < *since).map(|(lookups, _)| lookups).collect()
+    since.into_iter().filter(|(_, since)| format < *since).map(|(lookups, _)| lookups).collect_vec()
 }
 
 /// The birth record of a database that lacks nothing.
@@ -86,7 +86,7 @@ impl Lookups {
                 let lookups = match self {
                     Self::Failures => of_conversation(stored, &key, record).await?,
                     Self::Delayed => empty(delayed::run::Run::read(&key, record).ok().and_then(|run| run.lookup())),
-                    Self::Handoffs => of_handoff(&key, record).into_iter().collect(),
+                    Self::Handoffs => of_handoff(&key, record).into_iter().collect_vec(),
                     Self::Archive => empty(Archived::read(record).iter().flat_map(Archived::lookups)),
                 };
                 changes.extend(lookups.into_iter().map(|(key, value)| Change::Put(self.store(), key, value)));
@@ -97,7 +97,7 @@ impl Lookups {
 }
 
 fn empty(keys: impl IntoIterator<Item = Key>) -> Vec<(Key, Value)> {
-    keys.into_iter().map(|key| (key, record::empty())).collect()
+    keys.into_iter().map(|key| (key, record::empty())).collect_vec()
 }
 
 async fn of_conversation(stored: &dyn Session, key: &Value, record: &Value) -> Result<Vec<(Key, Value)>> {

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{Body, Decoded, EndpointId};
+use crate::base::{Body, CollectVec, Decoded, EndpointId};
 use crate::context::Context;
 use crate::model::{FailureKind, Finally, Next, Recovered};
 use crate::rules::consume::Consume;
@@ -87,7 +87,7 @@ impl Verb for Verdicts {
     }
 
     fn timer_sides(&self) -> Vec<EndpointId> {
-        self.items.iter().filter_map(|item| item.row.timer_side()).collect()
+        self.items.iter().filter_map(|item| item.row.timer_side()).collect_vec()
     }
 }
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use futures_util::FutureExt;
 use litemap::LiteMap;
 
-use crate::base::{EndpointId, Error, ErrorCode, Means, Result};
+use crate::base::{CollectVec, EndpointId, Error, ErrorCode, Means, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Assessment, Catalog, Notification};
 use crate::rules::consume::Consume;
@@ -241,7 +241,7 @@ impl Attempts {
             applied: self.assessment.borrow().applied,
             skipped: self.skipped.get(),
         };
-        (self.first.borrow().values().copied().collect(), marks)
+        (self.first.borrow().values().copied().collect_vec(), marks)
     }
 
     /// Ends the attempts without counting them, because the application did not fail.

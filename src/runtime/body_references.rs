@@ -1,6 +1,6 @@
 //! Rewrites a flush's writes so that a large body is deleted with its last row. [`crate::work::bodies`] has the records.
 
-use crate::base::{Map, Result, sort};
+use crate::base::{CollectVec, Map, Result, sort};
 use crate::model::record;
 use crate::store::{Bound, Change, Key, Range, StoreName, Tx};
 use crate::work::bodies::Reference;
@@ -8,24 +8,24 @@ use crate::work::pipeline;
 
 /// Reads nothing unless the writes move or delete a large body.
 pub(super) async fn resolve(tx: &Tx, writes: Vec<Change>) -> Result<Vec<Change>> {
-    let sources = sort::distinct(writes.iter().filter_map(moved).map(|moved| moved.location).collect());
+    let sources = sort::distinct(writes.iter().filter_map(moved).map(|moved| moved.location).collect_vec());
     let deletes = writes.iter().filter_map(|change| change.deleted(StoreName::Bodies));
-    let mut before = read(tx, deletes.chain(sources.iter().map(Range::only)).collect()).await?;
+    let mut before = read(tx, deletes.chain(sources.iter().map(Range::only)).collect_vec()).await?;
     if before.is_empty() && sources.is_empty() {
         return Ok(writes);
     }
     // Other rows may share these bodies.
-    before.extend(read(tx, before.iter().map(|reference| Range::only(&reference.location)).collect()).await?);
+    before.extend(read(tx, before.iter().map(|reference| Range::only(&reference.location)).collect_vec()).await?);
     let before = sort::distinct(before);
 
     let mut locations = Map::default();
     locations.extend(sources.into_iter().map(|row| (row.clone(), row)));
     locations.extend(before.iter().cloned().map(|Reference { row, location }| (row, location)));
     let after = references_after(&writes, &locations);
-    let needed = sort::distinct(after.iter().map(|reference| reference.location.clone()).collect());
+    let needed = sort::distinct(after.iter().map(|reference| reference.location.clone()).collect_vec());
 
     let unneeded = difference(locations.values(), &needed).cloned();
-    let mut resolved: Vec<Change> = unneeded.map(|location| Change::Delete(StoreName::Bodies, location)).collect();
+    let mut resolved: Vec<Change> = unneeded.map(|location| Change::Delete(StoreName::Bodies, location)).collect_vec();
     let (removed, added) = (difference(before.iter(), &after), difference(after.iter(), &before));
     resolved.extend(removed.flat_map(Reference::keys).map(|key| Change::Delete(StoreName::Meta, key)));
     resolved.extend(added.flat_map(Reference::keys).map(|key| Change::Put(StoreName::Meta, key, record::empty())));
@@ -49,7 +49,7 @@ fn difference<'a, T: Ord>(items: impl Iterator<Item = &'a T>, sorted: &'a [T]) -
 
 async fn read(tx: &Tx, ranges: Vec<Range>) -> Result<Vec<Reference>> {
     let ranges = sort::distinct(ranges);
-    Ok(pipeline(ranges.iter().map(|range| Reference::read(tx, range))).await?.into_iter().flatten().collect())
+    Ok(pipeline(ranges.iter().map(|range| Reference::read(tx, range))).await?.into_iter().flatten().collect_vec())
 }
 
 /// Applies the moves and deletes in order. `locations` has those of the rows before the first write. The result
@@ -63,12 +63,12 @@ fn references_after(writes: &[Change], locations: &Map<Key, Key>) -> Vec<Referen
             && let Some((first, last)) = range.ends()
         {
             let inside = rows.range(first..=last).map(|(row, _)| row).filter(|row| range.contains(row));
-            for row in &inside.cloned().collect::<Vec<_>>() {
+            for row in &inside.cloned().collect_vec() {
                 rows.remove(row);
             }
         }
     }
-    rows.iter().map(|(row, location)| Reference { row: row.clone(), location: location.clone() }).collect()
+    rows.iter().map(|(row, location)| Reference { row: row.clone(), location: location.clone() }).collect_vec()
 }
 
 /// Deletes the bodies in a range, except those at the sorted locations.

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use futures_util::FutureExt;
 use futures_util::future::{Either, LocalBoxFuture, Map, select};
 
-use crate::base::Result;
 use crate::base::ids::conversation_id;
+use crate::base::{CollectVec, Result};
 use crate::model::time_units::check_duration;
 use crate::rules::expiry::Expire;
 use crate::rules::repair::RecordAddress;
@@ -60,7 +60,7 @@ pub(crate) async fn with_groups<T>(
     predicted: Vec<Rc<str>>,
     mut attempt: impl AsyncFnMut() -> VerbResult<T>,
 ) -> Result<T> {
-    core.locks.request_all(predicted.into_iter().map(|group| (group, call)).collect()).await;
+    core.locks.request_all(predicted.into_iter().map(|group| (group, call)).collect_vec()).await;
     let mut interrupts = Interrupts { core, timeout, call, deadline: None, repaired: None };
     loop {
         let wakes = core.locks.wakes();
@@ -90,7 +90,7 @@ impl Interrupts<'_> {
         match &interrupt {
             Interrupt::NeedsLock(group) => core.locks.request(group, call).await,
             Interrupt::NeedsLocks(groups) => {
-                core.locks.request_all(groups.iter().map(|group| (Rc::clone(group), call)).collect()).await;
+                core.locks.request_all(groups.iter().map(|group| (Rc::clone(group), call)).collect_vec()).await;
             }
             Interrupt::Expired(row) => {
                 let expire = Rc::new(Expire(**row));

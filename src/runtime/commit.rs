@@ -18,7 +18,7 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
-use crate::base::{Error, ErrorCode, Notifier, Result};
+use crate::base::{CollectVec, Error, ErrorCode, Notifier, Result};
 use crate::model::Tally;
 use crate::runtime::batch::{Cancelled, Command, Done, DroppedRows};
 use crate::runtime::call::{Calling, calling};
@@ -171,7 +171,7 @@ impl Core {
         while let Some(batch) = self.commits.next_batch() {
             let has_readers = batch.last().is_some_and(Command::is_successor);
             let aheads = batch.iter().filter_map(|command| command.verb.downcast::<ReceiveAhead>());
-            let all_handled: Vec<_> = aheads.filter_map(|ahead| ahead.handled.take()).collect();
+            let all_handled: Vec<_> = aheads.filter_map(|ahead| ahead.handled.take()).collect_vec();
             self.commit_or_split(batch).await;
             for handled in all_handled {
                 // The sender is only ever dropped.

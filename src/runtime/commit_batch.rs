@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use crate::base::Result;
+use crate::base::{CollectVec, Result};
 use crate::context::group_locks::Assumed;
 use crate::model::{Catalog, Notification};
 use crate::runtime::batch::{Command, Done};
@@ -84,7 +84,7 @@ impl Core {
         }
         let mut forecasts = Vec::new();
         if batch.last().is_some_and(Command::is_successor) {
-            let verbs: Vec<_> = batch.iter().map(|command| (&*command.verb, command.call)).collect();
+            let verbs: Vec<_> = batch.iter().map(|command| (&*command.verb, command.call)).collect_vec();
             forecasts = lock_ahead(self, &verbs).await;
         }
 

@@ -6,7 +6,7 @@ use std::rc::{Rc, Weak};
 
 use futures_util::future::join;
 
-use crate::base::{Error, ErrorCode, Instant, Notifier, Result, Value};
+use crate::base::{CollectVec, Error, ErrorCode, Instant, Notifier, Result, Value};
 use crate::context::Context;
 use crate::context::gate::{Gate, gated};
 use crate::context::host::Host;
@@ -225,7 +225,7 @@ impl Core {
 
     /// The transactions of all brokers that have not been dropped.
     pub(crate) fn transactions(&self) -> Vec<Rc<Transaction>> {
-        self.transactions.borrow().iter().filter_map(Weak::upgrade).collect()
+        self.transactions.borrow().iter().filter_map(Weak::upgrade).collect_vec()
     }
 
     /// Rolls back the matching transactions, which can no longer commit.

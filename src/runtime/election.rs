@@ -14,6 +14,7 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 
+use crate::base::CollectVec;
 use crate::context::election::{Election, Term};
 use crate::context::lease::{LEADER, LEADER_LIFE, Leases};
 use crate::context::locks::{Guard, Sharing};
@@ -152,7 +153,7 @@ impl Core {
 
     /// The roles that this context can have.
     fn roles(&self) -> Vec<Rc<Election>> {
-        self.background().iter().flat_map(|tasks| tasks.roles()).collect()
+        self.background().iter().flat_map(|tasks| tasks.roles()).collect_vec()
     }
 
     /// Asks hidden leaders to hand over the roles that this context waits for, if it is visible.

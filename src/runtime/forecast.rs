@@ -7,6 +7,7 @@ use futures_util::FutureExt;
 use futures_util::future::select;
 use litemap::LiteMap;
 
+use crate::base::CollectVec;
 use crate::context::group_locks::Caller;
 use crate::context::locks::Sharing;
 use crate::runtime::core::Core;
@@ -42,7 +43,7 @@ pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&dyn Verb, u64)]) -> Vec<F
             let forecast = Forecast::new(core, *queue, &consumes, calls.len(), call);
             let groups = forecast.candidates.iter().map(|candidate| &candidate.group);
             let is_wanted = |group: &&Rc<str>| core.locks.needs_request(group, Caller { call, transaction: None });
-            let wanted: Vec<_> = groups.filter(is_wanted).filter(|group| !asked.contains(group)).cloned().collect();
+            let wanted: Vec<_> = groups.filter(is_wanted).filter(|group| !asked.contains(group)).cloned().collect_vec();
             if wanted.is_empty() || !core.locks.are_cheap() {
                 for candidate in &forecast.candidates {
                     core.locks.share(&candidate.group, call);
@@ -51,7 +52,7 @@ pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&dyn Verb, u64)]) -> Vec<F
                 break;
             }
             // If another context holds one of them, the next forecast skips it.
-            core.locks.request_all(wanted.iter().map(|group| (Rc::clone(group), call)).collect()).await;
+            core.locks.request_all(wanted.iter().map(|group| (Rc::clone(group), call)).collect_vec()).await;
             asked.extend(wanted);
         }
         core.locks.share_contention(call, calls);
@@ -73,7 +74,7 @@ pub(crate) fn lock_next_batch(core: &Rc<Core>, queue: &str) -> Option<oneshot::S
         this.next_task().await;
         let locking = this.locking();
         let kept = this.host.pulse.timer.sleep(AHEAD);
-        this.locks.request_all(groups.into_iter().map(|group| (group, locking.call)).collect()).await;
+        this.locks.request_all(groups.into_iter().map(|group| (group, locking.call)).collect_vec()).await;
         select(ended, kept).await;
         this.next_task().await;
     };

@@ -12,7 +12,7 @@ use std::rc::{Rc, Weak};
 use futures_channel::oneshot;
 use futures_util::future::select;
 
-use crate::base::{Instant, Notifier};
+use crate::base::{CollectVec, Instant, Notifier};
 use crate::context::group_locks::cover::{COVERED, cover_of};
 use crate::model::Notification;
 use crate::rules::poison::{Attempt, EndAttempt};
@@ -89,7 +89,7 @@ impl Lookahead {
         // The pool's own receive meets the same error, and knows what to do about it.
         let taken: Vec<Received> = ran.ok().and_then(|ran| typed(ran.output).ok()).unwrap_or_default();
         let firsts = taken.iter().filter_map(|received| received.consumes.first());
-        let groups: Vec<_> = firsts.map(|first| Rc::clone(&first.group)).collect();
+        let groups: Vec<_> = firsts.map(|first| Rc::clone(&first.group)).collect_vec();
         let Some(cover) = cover_of(self.reader()).filter(|_| !groups.is_empty()) else { return 0 };
         let usable = core.locks.count_uncontested(&cover, &groups).await;
         self.left.replace(taken.into());
@@ -138,7 +138,7 @@ impl Lookahead {
         if let Some(last) = self.last.take().upgrade() {
             last.uncover();
         }
-        let sides: Vec<_> = self.left.take().iter().filter_map(|left| Some(left.consumes.first()?.side)).collect();
+        let sides: Vec<_> = self.left.take().iter().filter_map(|left| Some(left.consumes.first()?.side)).collect_vec();
         if sides.is_empty() {
             return;
         }
@@ -161,7 +161,7 @@ impl Lookahead {
 
 impl Core {
     fn lookaheads(&self) -> Vec<Rc<Lookahead>> {
-        self.lookaheads.borrow().iter().filter_map(Weak::upgrade).collect()
+        self.lookaheads.borrow().iter().filter_map(Weak::upgrade).collect_vec()
     }
 
     /// Before a write: gives back the messages that it may cancel or overtake.

@@ -2,7 +2,7 @@
 
 use num_traits::ToPrimitive;
 
-use crate::base::Result;
+use crate::base::{CollectVec, Result};
 use crate::store::{Change, Key, Range, StoreName, Tx};
 use crate::work::pipeline;
 
@@ -22,7 +22,7 @@ pub(super) async fn merge(tx: &Tx, mut writes: Vec<Change>) -> Result<Vec<Change
     if writes.iter().filter(|change| !matches!(change, Change::Put(..))).count() < MANY {
         return Ok(writes);
     }
-    let spans: Vec<Span> = StoreName::ALL.into_iter().filter_map(|store| Span::of(&writes, store)).collect();
+    let spans: Vec<Span> = StoreName::ALL.into_iter().filter_map(|store| Span::of(&writes, store)).collect_vec();
     let stored = pipeline(spans.iter().map(|span| span.read_keys(tx))).await?;
     for (span, stored) in spans.iter().zip(stored) {
         if let Some(stored) = stored {
@@ -35,7 +35,7 @@ pub(super) async fn merge(tx: &Tx, mut writes: Vec<Change>) -> Result<Vec<Change
 impl Span {
     /// `None` if the deletes are few, or if their order matters because of a put.
     fn of(writes: &[Change], store: StoreName) -> Option<Self> {
-        let ranges: Vec<Range> = writes.iter().filter_map(|change| change.deleted(store)).collect();
+        let ranges: Vec<Range> = writes.iter().filter_map(|change| change.deleted(store)).collect_vec();
         let ends: Vec<(&Key, &Key)> = ranges.iter().map(Range::ends).collect::<Option<_>>()?;
         let (first, last) = (ends.iter().map(|(first, _)| *first).min()?, ends.iter().map(|(_, last)| *last).max()?);
         let range = Range::between(first.clone(), last.clone());
@@ -63,7 +63,7 @@ impl Span {
             is_deleted.get_mut(found).unwrap_or_default().fill(true);
             stays
         });
-        let marked: Vec<(Key, bool)> = stored.into_iter().zip(is_deleted).collect();
+        let marked: Vec<(Key, bool)> = stored.into_iter().zip(is_deleted).collect_vec();
         for neighbours in marked.chunk_by(|one, next| one.1 == next.1) {
             writes.extend(match neighbours {
                 [(key, true)] => Some(Change::Delete(store, key.clone())),

@@ -1,6 +1,6 @@
 //! Retries storage transactions that a suspension cut off. [`crate::context::gate`] describes suspension.
 
-use crate::base::{Error, Result};
+use crate::base::{CollectVec, Error, Result};
 use crate::model::Notification;
 use crate::runtime::core::Core;
 use crate::store::{Mode, Store, StoreName, Tx, transact};
@@ -41,7 +41,7 @@ impl Core {
 
     /// The notification for when it is unknown what has changed.
     pub(crate) fn anything_changed(&self) -> Notification {
-        let queues = self.catalog().queues.keys().cloned().collect();
+        let queues = self.catalog().queues.keys().cloned().collect_vec();
         let (conversations, delayed, transmission, archive) = (true, true, true, true);
         Notification {
             queues,

@@ -17,7 +17,7 @@ use super::rule::{Rest, no_signal};
 use super::run::cancel_subject;
 use super::verbs::RecordStep;
 use crate::activation::{Activation, Call, Evidence, Failed, Handled, Policy, QueueOwner, Settings, Verdict};
-use crate::base::{Decoded, Error, ErrorCode, Instant, Result, Value};
+use crate::base::{CollectVec, Decoded, Error, ErrorCode, Instant, Result, Value};
 use crate::context::host::Host;
 use crate::model::lane::result_subject;
 use crate::model::{FailedCall, FailureKind, Finally, Notification, Reason, Recoverability, Thrown};
@@ -283,7 +283,7 @@ impl Steps {
                     Function::OnEnd => &[],
                 };
                 let event = |kind: &EventKind| Event { body: call.tx.take_result(), ..Event::new(*kind, step, None) };
-                self.record(call, run, kinds.iter().map(event).collect(), host.clock.now());
+                self.record(call, run, kinds.iter().map(event).collect_vec(), host.clock.now());
             }
             Verdict::Failed(failed) => {
                 let is_applied = failed.assessment.applied == Some(1);

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::rc::Rc;
 
-use crate::base::{Body, EndpointId, Value};
+use crate::base::{Body, CollectVec, EndpointId, Value};
 use crate::model::countdown::Countdown;
 use crate::model::lane::{ROLE, TURNED_RUNS, WAITING_RUNS};
 use crate::model::message::{self, ABOVE_ALL_ROWS};
@@ -118,7 +118,7 @@ pub(crate) fn append(
     if events.iter().any(Event::turns) {
         work.changes.notification.subjects.add(&TURNED_RUNS.into());
     }
-    let rows = events.iter().map(|event| event.row(plan, work.context.host.ids.uuid(), work.now)).collect();
+    let rows = events.iter().map(|event| event.row(plan, work.context.host.ids.uuid(), work.now)).collect_vec();
     arrival::arrive(work, &mut lane, ROLE, rows, false)?;
     work.save(lane);
     Ok(())
@@ -207,7 +207,7 @@ pub(super) fn waiting(work: &mut Work<'_>, service: u32, step: Option<&Rc<str>>)
     let mut prefix = vec!["p".into(), service.into()];
     prefix.extend(step.cloned().map(Key::Text));
     let keys = work.get_keys(StoreName::Members, Range::prefix(prefix), None)?;
-    Ok(keys.iter().filter_map(|key| record::whole(&key.item(3)).ok()).collect())
+    Ok(keys.iter().filter_map(|key| record::whole(&key.item(3)).ok()).collect_vec())
 }
 
 /// The steps at which runs have begun to wait. It reads one key for each.

@@ -6,7 +6,7 @@ use num_traits::ToPrimitive;
 use serde::Deserialize;
 
 use super::history;
-use crate::base::{Error, Result, sort};
+use crate::base::{CollectVec, Error, Result, sort};
 use crate::model::lane::{ROLE, STUCK_RUNS, TURNED_RUNS, WAITING_RUNS};
 use crate::model::message::count;
 use crate::model::record::float;
@@ -75,7 +75,7 @@ fn runs(work: &mut Work<'_>, name: &Rc<str>, filter: &RunFilter, from: Viewpoint
     };
     let (mut last, mut is_scan) = (None, false);
     let numbers = match (&filter.id, filter.state) {
-        (Some(id), _) => lane::find(&Lane::of_run(service, id), work)?.iter().map(|lane| lane.number).collect(),
+        (Some(id), _) => lane::find(&Lane::of_run(service, id), work)?.iter().map(|lane| lane.number).collect_vec(),
         _ if let Some(step) = &filter.waiting_for => waiting(work, service, filter, step)?,
         (None, Some(state)) if !state.has_ended() => unended(work, service, name, state)?,
         _ => {

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, Instant, Result};
+use crate::base::{CollectVec, EndpointId, Error, Instant, Result};
 use crate::model::definitions::Status;
 use crate::model::{
     FIRST_QUEUE, HeldEntry, Queue, QueueDefinition, QueueOptions, ReadyEntry, ServiceChange, ServiceDefinition,
@@ -50,7 +50,7 @@ impl Verb for AlterQueue {
         if options.status == Some(Status::On) {
             work.queue(before.number)?;
             work.change_queue(before.number, Queue::forget_trials);
-            let waiting = held_entries(work, before.number)?.iter().map(|entry| entry.side).collect();
+            let waiting = held_entries(work, before.number)?.iter().map(|entry| entry.side).collect_vec();
             release_held(work, waiting)?;
         }
         if before.receive_enabled && !after.receive_enabled {
@@ -190,7 +190,7 @@ impl MovedEntries {
         // Held rows are now released, or held for another reason.
         work.changes.notification.transmission |= !self.held.is_empty();
         if to.enqueue_enabled {
-            release_held(work, self.held.iter().map(|entry| entry.side).collect())?;
+            release_held(work, self.held.iter().map(|entry| entry.side).collect_vec())?;
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::EndpointId;
+use crate::base::{CollectVec, EndpointId};
 use crate::context::Context;
 use crate::model::Loss;
 use crate::rules::consume::Consume;
@@ -52,7 +52,7 @@ impl Verb for Commit {
                 return Err(Interrupt::NeedsFlush);
             }
             work.check_leases()?;
-            link::read_ahead(work, &self.addressees().iter().flat_map(|to| to.after).collect::<Vec<_>>())?;
+            link::read_ahead(work, &self.addressees().iter().flat_map(|to| to.after).collect_vec())?;
         }
         for (index, verb) in self.verbs.iter().enumerate().skip(done) {
             if index > done {
@@ -73,11 +73,11 @@ impl Verb for Commit {
     }
 
     fn addressees(&self) -> Vec<Addressee<'_>> {
-        self.verbs.iter().flat_map(|verb| verb.addressees()).collect()
+        self.verbs.iter().flat_map(|verb| verb.addressees()).collect_vec()
     }
 
     fn timer_sides(&self) -> Vec<EndpointId> {
-        self.verbs.iter().flat_map(|verb| verb.timer_sides()).collect()
+        self.verbs.iter().flat_map(|verb| verb.timer_sides()).collect_vec()
     }
 
     fn keeps_ready_index(&self) -> bool {
@@ -118,7 +118,7 @@ impl Verb for Finish {
     }
 
     fn timer_sides(&self) -> Vec<EndpointId> {
-        self.consumes.iter().filter_map(Consume::timer_side).collect()
+        self.consumes.iter().filter_map(Consume::timer_side).collect_vec()
     }
 
     fn keeps_ready_index(&self) -> bool {

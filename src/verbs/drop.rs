@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, Result};
+use crate::base::{CollectVec, EndpointId, Error, Result};
 use crate::model::{Conversation, ERROR_QUEUE, FIRST_QUEUE, Queue, QueueDefinition, ServiceDefinition, State};
 use crate::rules::dedupe::holders;
 use crate::rules::definitions::define::Defining;
@@ -126,7 +126,7 @@ fn check_no_priority(work: &Work<'_>, name: &str) -> Result<()> {
 /// Returns the service's endpoints once all their groups are locked and all that END needs is read: the drop is all or nothing.
 fn sides_to_end(work: &mut Work<'_>, service: &ServiceDefinition) -> VerbResult<Vec<EndpointId>> {
     let sides = work.sides_of(service.number)?;
-    let queues: Vec<u32> = work.catalog.queues.values().map(|queue| queue.number).collect();
+    let queues: Vec<u32> = work.catalog.queues.values().map(|queue| queue.number).collect_vec();
     work.need(sides.iter().map(|side| side.conversation), queues)?;
     let is_asked = work.queue_of(service.number)?.archive;
     let leftovers = Leftovers { is_asked, is_unhandled: false, unread: Unread::Dropped(dropped::SERVICE_DROPPED) };

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::{Body, Decoded, EndpointId, Error, Instant, Result, Role, Value};
+use crate::base::{Body, CollectVec, Decoded, EndpointId, Error, Instant, Result, Role, Value};
 use crate::context::Context;
 use crate::model::archive::DropCause;
 use crate::model::message::{self, system};
@@ -133,7 +133,7 @@ impl Verb for End {
     }
 
     fn predict_groups(&self, _: &Context) -> Vec<Rc<str>> {
-        Decoded::own_group(&self.handle).into_iter().collect()
+        Decoded::own_group(&self.handle).into_iter().collect_vec()
     }
 }
 

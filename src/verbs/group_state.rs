@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{Body, Decoded, Role};
+use crate::base::{Body, CollectVec, Decoded, Role};
 use crate::context::Context;
 use crate::model::Conversation;
 use crate::rules::membership;
@@ -67,7 +67,7 @@ impl Verb for GetGroupState {
     }
 
     fn predict_groups(&self, _: &Context) -> Vec<Rc<str>> {
-        Decoded::own_group(&self.0).into_iter().collect()
+        Decoded::own_group(&self.0).into_iter().collect_vec()
     }
 }
 
@@ -97,7 +97,7 @@ impl Verb for SetGroupState {
     }
 
     fn predict_groups(&self, _: &Context) -> Vec<Rc<str>> {
-        Decoded::own_group(&self.0).into_iter().collect()
+        Decoded::own_group(&self.0).into_iter().collect_vec()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::ids::is_id;
-use crate::base::{Decoded, Error, Instant, Result, Role};
+use crate::base::{CollectVec, Decoded, Error, Instant, Result, Role};
 use crate::context::Context;
 use crate::model::Conversation;
 use crate::rules::{membership, receive_order};
@@ -95,7 +95,7 @@ impl Verb for Move {
 
     /// The destination is locked once it has been read: a handle does not say which group its conversation is in now.
     fn predict_groups(&self, _: &Context) -> Vec<Rc<str>> {
-        Decoded::own_group(&self.handle).into_iter().collect()
+        Decoded::own_group(&self.handle).into_iter().collect_vec()
     }
 }
 

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Body, EndpointId, Error, Instant, Value};
+use crate::base::{Body, CollectVec, EndpointId, Error, Instant, Value};
 use crate::model::due::timer_countdown;
 use crate::model::{Due, DueKind, FIRST_QUEUE};
 use crate::rules::clock_skew::Scan;
@@ -82,7 +82,7 @@ impl Verb for Poll {
 
         let mut polled = Polled { next, ..Polled::default() };
         expiry::when_due(work, &rows)?;
-        let mut left: Vec<_> = rows.iter().zip(bodies).filter(|(due, _)| due.kind != DueKind::Expiry).collect();
+        let mut left: Vec<_> = rows.iter().zip(bodies).filter(|(due, _)| due.kind != DueKind::Expiry).collect_vec();
         if let Some(delayed) = delayed {
             polled.again_by(delayed.next);
             self.dispatch(work, delayed, &mut left, &mut polled)?;
@@ -124,7 +124,7 @@ impl Poll {
         delayed: Option<&DueMessages>,
     ) -> VerbResult<(Vec<Due>, Option<Instant>)> {
         let now = work.now;
-        let mut rows: Vec<Due> = keys.iter().filter_map(Due::read).collect();
+        let mut rows: Vec<Due> = keys.iter().filter_map(Due::read).collect_vec();
         // Rows of kinds that only a newer build knows are skipped, so more pages may be needed.
         let mut later = self.next_page(&keys);
         while let Some((range, _)) = later.take_if(|(_, at)| rows.len() <= self.rows && *at <= now) {
@@ -157,7 +157,7 @@ impl Poll {
         }
         let is_timer = |(due, _): &(&Due, Option<Body>)| due.kind == DueKind::Timer;
         let mut timers = rows.iter().filter(|row| is_timer(row));
-        let times: Vec<Instant> = timers.clone().map(|(due, _)| due.at).collect();
+        let times: Vec<Instant> = timers.clone().map(|(due, _)| due.at).collect_vec();
         let mut fired = 0;
         let moved = delayed.dispatch(work, &times, &mut |work| {
             let (due, body) = timers.next().ok_or_else(|| Error::internal("each time has its timer"))?;
@@ -186,7 +186,7 @@ impl Poll {
         let due = Range { upper: Bound::Excluding(end.clone()), ..range };
         let due = work.get_keys(StoreName::Due, due, Some(self.limit() + 1)).map(<[Value]>::to_vec);
         let later = work.get_keys(StoreName::Due, Range::all().behind(end), Some(1))?;
-        Ok(due?.iter().chain(later).take(self.rows + 1).cloned().collect())
+        Ok(due?.iter().chain(later).take(self.rows + 1).cloned().collect_vec())
     }
 
     /// After a full page of keys: the range that follows it, and the time of its last key.

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use serde::Deserialize;
 
-use crate::base::{Decoded, Error, Instant, Result};
+use crate::base::{CollectVec, Decoded, Error, Instant, Result};
 use crate::context::Context;
 use crate::model::time_units::check_duration;
 use crate::model::{Conversation, History, Precedents, QueueDefinition, Rows};
@@ -130,7 +130,7 @@ impl Verb for Receive {
 
     fn predict_groups(&self, context: &Context) -> Vec<Rc<str>> {
         match (&self.options.conversation, &self.options.group) {
-            (Some(handle), _) => Decoded::own_group(handle).into_iter().collect(),
+            (Some(handle), _) => Decoded::own_group(handle).into_iter().collect_vec(),
             (None, Some(group)) => vec![Rc::clone(group)],
             (None, None) => {
                 self.unfiltered_queue(context).map(|queue| context.heads.predict_groups(queue)).unwrap_or_default()
@@ -269,7 +269,7 @@ fn add_precedents(work: &mut Work<'_>, queue: &QueueDefinition, received: &mut R
                 (unfinished > 0 && queue.poison_message_handling).then(|| UNFINISHED.saturating_sub(unfinished));
             precedents.server_failures = rows.retry.as_ref().map_or(0, |retry| retry.server_failures);
             precedents.has_timed_out = rows.retry.as_ref().is_some_and(|retry| retry.has_timed_out);
-            precedents.outages = record.outages.iter().map(|outage| Rc::clone(&outage.destination)).collect();
+            precedents.outages = record.outages.iter().map(|outage| Rc::clone(&outage.destination)).collect_vec();
         }
         for (_, row) in rows.addresses().flatten() {
             if side.may_be_applied(row) {

@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Map, sort};
+use crate::base::{CollectVec, EndpointId, Map, sort};
 use crate::context::Context;
 use crate::context::group_locks::Caller;
 use crate::rules::consume::Consume;
@@ -118,7 +118,7 @@ impl Forecast {
         let mut ranked = ranked.into_iter().map(|(_, candidate)| candidate);
         candidates.extend(ranked.by_ref().take(readers));
         let has_new = candidates.iter().any(|candidate| !context.runs.has(candidate.side));
-        let mut later: Vec<Candidate> = ranked.collect();
+        let mut later: Vec<Candidate> = ranked.collect_vec();
         later.truncate(if has_new { LATER } else { 0 });
         Self { queue, entries: skipped + candidates.len() + 2 * readers + LATER, candidates, later }
     }

@@ -13,7 +13,7 @@ use serde::Deserialize;
 
 use self::returning::{Returning, keep_hold_ahead};
 use crate::base::ids::text;
-use crate::base::{Decoded, Instant, Result, Role, sort};
+use crate::base::{CollectVec, Decoded, Instant, Result, Role, sort};
 use crate::model::dependency::Node;
 use crate::model::lane::{ROLE, named, names_of};
 use crate::model::time_units::check_instant;
@@ -133,7 +133,7 @@ impl Verb for Redrive {
         let queues = error_queue::queues(work)?;
         let wanted = if self.from.is_none() && self.key.is_none() { self.filter.wanted() } else { (None, None) };
         let (numbers, next) = match (&self.key, failures::conversations(work, wanted, Kept::InErrorQueue, PAGE)?) {
-            (Some(key), _) => (by_key::lanes(work, None, key)?.iter().map(|lane| lane.number).collect(), None),
+            (Some(key), _) => (by_key::lanes(work, None, key)?.iter().map(|lane| lane.number).collect_vec(), None),
             (_, Some(numbers)) => (numbers, None),
             _ => self.page(work, queues)?,
         };
@@ -279,7 +279,7 @@ impl Candidate {
             (true, None) => send(work, target, role, vec![Row { time: work.now, ..row }])?,
             (true, Some(lane)) => {
                 work.save(target);
-                let (rows, nodes) = (vec![Row { time: work.now, ..row }], node.into_iter().collect());
+                let (rows, nodes) = (vec![Row { time: work.now, ..row }], node.into_iter().collect_vec());
                 dependencies::arrival::arrive(work, (&lane, &failed.queue), rows, nodes)?;
             }
             (false, _) => {
@@ -303,9 +303,9 @@ impl Candidate {
 fn read_targets_ahead(work: &mut Work<'_>, candidates: &[Candidate]) -> VerbResult<()> {
     let handles = candidates.iter().filter(|candidate| candidate.failed.lane.is_none());
     let sides = handles.filter_map(|candidate| Decoded::parse(&candidate.failed.handle));
-    work.need(sides.map(|decoded| decoded.side.conversation).collect::<Vec<_>>(), [])?;
+    work.need(sides.map(|decoded| decoded.side.conversation).collect_vec(), [])?;
     let lanes = candidates.iter().filter_map(|candidate| lane_of(work, &candidate.failed).map(|(lane, _)| lane));
-    let lanes: Vec<Lane> = lanes.collect();
+    let lanes: Vec<Lane> = lanes.collect_vec();
     lane::read_ahead(work, lanes.iter())
 }
 

@@ -1,6 +1,6 @@
 //! Resets the back-off of failed transmissions, when the network is back or the application asks for an attempt.
 
-use crate::base::EndpointId;
+use crate::base::{CollectVec, EndpointId};
 use crate::model::ready_index::side_of;
 use crate::model::{OutgoingEntry, Services};
 use crate::store::{Bound, Key, StoreName};
@@ -32,8 +32,8 @@ impl Verb for ResetBackoff {
             range.lower = Bound::Excluding(after.clone());
         }
         let keys: Vec<Key> =
-            work.get_keys(StoreName::Turns, range, Some(PAGE))?.iter().filter_map(Key::from_value).collect();
-        let sides: Vec<EndpointId> = keys.iter().filter_map(side_of).collect();
+            work.get_keys(StoreName::Turns, range, Some(PAGE))?.iter().filter_map(Key::from_value).collect_vec();
+        let sides: Vec<EndpointId> = keys.iter().filter_map(side_of).collect_vec();
         work.need(sides.iter().map(|side| side.conversation), [])?;
         for id in sides {
             match &self.accepted {

@@ -4,7 +4,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, ErrorCode, Map};
+use crate::base::{CollectVec, EndpointId, Error, ErrorCode, Map};
 use crate::model::message::count;
 use crate::model::{EndpointRecord, Interval};
 use crate::rules::membership;
@@ -87,7 +87,7 @@ fn reaches(work: &mut Work<'_>, of: &Retainer) -> VerbResult<Map<EndpointId, Rea
     let sides = match of {
         Retainer::Endpoint(side) => vec![*side],
         Retainer::Group(group) => {
-            membership::members(work, group)?.into_iter().chain(membership::stored_alone(work, group)?).collect()
+            membership::members(work, group)?.into_iter().chain(membership::stored_alone(work, group)?).collect_vec()
         }
     };
     work.need(sides.iter().map(|side| side.conversation), [])?;

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{Decoded, EndpointId, Error, Instant, Result, Role};
+use crate::base::{CollectVec, Decoded, EndpointId, Error, Instant, Result, Role};
 use crate::context::Context;
 use crate::model::expiry::check_time_to_live;
 use crate::model::message::{count, system};
@@ -84,7 +84,7 @@ impl Verb for Send {
     }
 
     fn addressees(&self) -> Vec<Addressee<'_>> {
-        self.to.iter().map(|name| Addressee { name, delay: self.delay, after: &[] }).collect()
+        self.to.iter().map(|name| Addressee { name, delay: self.delay, after: &[] }).collect_vec()
     }
 }
 
@@ -103,7 +103,7 @@ impl Send {
     /// Pairs each endpoint with its messages, and checks that it may send them.
     fn check_conversations(&self, work: &mut Work<'_>) -> VerbResult<Vec<Share<'_>>> {
         let shares =
-            if self.to.len() == 1 { vec![self.messages.as_slice()] } else { self.messages.chunks(1).collect() };
+            if self.to.len() == 1 { vec![self.messages.as_slice()] } else { self.messages.chunks(1).collect_vec() };
         let mut checked: Vec<Share<'_>> = Vec::with_capacity(self.to.len());
         for (handle, messages) in self.to.iter().zip(shares) {
             let (conversation, role) = work.endpoint(handle)?;
@@ -186,7 +186,7 @@ impl Send {
         for (side, messages) in shares {
             // Read again: two handles may be the two ends of one conversation.
             let conversation = work.require_conversation(side.conversation)?;
-            send(work, conversation, side.role, messages.iter().map(row).collect())?;
+            send(work, conversation, side.role, messages.iter().map(row).collect_vec())?;
         }
         Ok(())
     }

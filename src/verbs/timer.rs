@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{Body, Decoded, EndpointId, Error, Instant, Result};
+use crate::base::{Body, CollectVec, Decoded, EndpointId, Error, Instant, Result};
 use crate::context::Context;
 use crate::context::host::Host;
 use crate::model::countdown::Countdown;
@@ -87,11 +87,11 @@ impl Verb for BeginTimer {
     }
 
     fn predict_groups(&self, _: &Context) -> Vec<Rc<str>> {
-        Decoded::own_group(&self.handle).into_iter().collect()
+        Decoded::own_group(&self.handle).into_iter().collect_vec()
     }
 
     fn timer_sides(&self) -> Vec<EndpointId> {
-        Decoded::parse(&self.handle).filter(|_| self.at.is_none()).map(|decoded| decoded.side).into_iter().collect()
+        Decoded::parse(&self.handle).filter(|_| self.at.is_none()).map(|decoded| decoded.side).into_iter().collect_vec()
     }
 }
 

@@ -12,7 +12,7 @@ use num_traits::ToPrimitive;
 use self::records::{Records, behind};
 use self::undelivered::Undelivered;
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page, View, Viewpoint};
-use crate::base::{Instant, Result};
+use crate::base::{CollectVec, Instant, Result};
 use crate::model::archive::{Archived, ROW_COUNT_IN_KEY, all_records, body_key};
 use crate::model::message::count;
 use crate::model::{Owner, RowFilter, RowQuery, Rows};
@@ -90,7 +90,7 @@ async fn select_archive(
             }
         }
         if extent == Extent::Page && left > 0 && (rows >= PAGE_ROWS || bytes >= PAGE_BYTES) {
-            page.next = Some(archived.key.into_iter().chain([left.to_f64().unwrap_or(f64::MAX)]).collect());
+            page.next = Some(archived.key.into_iter().chain([left.to_f64().unwrap_or(f64::MAX)]).collect_vec());
             break;
         }
     }
@@ -104,7 +104,7 @@ async fn find(tx: &Tx, filter: &RowQuery, order: u64, undelivered: &mut Undelive
     while let Some(archived) = records.next().await? {
         let index = order.checked_sub(archived.run.first_order).and_then(|index| index.to_usize());
         let row = index.filter(|index| *index < archived.run.count).map(|index| (index, index + 1, archived.status));
-        if !undelivered.without_copies(&archived, row.into_iter().collect()).await?.is_empty() {
+        if !undelivered.without_copies(&archived, row.into_iter().collect_vec()).await?.is_empty() {
             return Ok(Some(archived.key));
         }
     }

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::handoff::Backlog;
 use super::{Extent, PAGE_BYTES, PAGE_RECORDS, PAGE_ROWS, Page, View, Viewpoint};
-use crate::base::{Decoded, Instant, Result, sort};
+use crate::base::{CollectVec, Decoded, Instant, Result, sort};
 use crate::model::delayed::run::Run;
 use crate::model::delayed::{Place, all_messages};
 use crate::model::message::count;
@@ -52,7 +52,7 @@ impl View for DelayedFilter {
         let stores = [StoreName::Meta, StoreName::Members, StoreName::Delayed, StoreName::Bodies, StoreName::Seen];
         from.read(&stores, async |driver| {
             let Page { rows, next } = select_delayed(driver, self, from.position, extent).await?;
-            let mut rows: Vec<_> = rows.into_iter().map(Into::into).collect();
+            let mut rows: Vec<_> = rows.into_iter().map(Into::into).collect_vec();
             if !listed.is_empty() {
                 rows.append(&mut still_waiting(driver, &listed, &|_| true, self.max_rows()).await?);
                 DelayedMessage::sort(&mut rows);
@@ -100,7 +100,7 @@ pub(crate) async fn select_delayed(
                 let own = own.iter().filter(|run| range.contains(&run.key())).take(records.to_usize().unwrap_or(1));
                 let runs = driver.look(|work| by_key::runs(work, &mut own.clone().copied())).await?;
                 driver.reads.clear();
-                (own.map(|run| run.key()).collect(), runs)
+                (own.map(|run| run.key()).collect_vec(), runs)
             }
             None => scan(driver.tx, &range, records).await?,
         };
@@ -144,7 +144,7 @@ pub(crate) async fn select_delayed(
 pub(super) fn runs_for(work: &mut Work<'_>, destination: Option<&Rc<str>>) -> VerbResult<Option<Vec<RunKey>>> {
     let Some(destination) = destination else { return Ok(None) };
     let lookups = work.get_keys(StoreName::Members, delayed_lookups(&[destination]), Some(LOOKUPS))?;
-    let mut runs: Vec<RunKey> = lookups.iter().filter_map(RunKey::of_lookup).collect();
+    let mut runs: Vec<RunKey> = lookups.iter().filter_map(RunKey::of_lookup).collect_vec();
     if let Some(handle) = Decoded::parse(destination) {
         let marks = Range::prefix(vec!["d".into(), float(handle.side.number()).into()]);
         let marks = work.get_keys(StoreName::Members, marks, Some(LOOKUPS))?;
@@ -161,7 +161,8 @@ async fn scan(tx: &Tx, range: &Range, limit: u32) -> Result<(Vec<Key>, Vec<Run>)
         return Ok((keys, Vec::new()));
     }
     let records = tx.get_range(StoreName::Delayed, range, Some(limit), Direction::Forward).await?;
-    let runs = keys.iter().zip(&records).filter_map(|(key, record)| Run::read(&key.to_value(), record).ok()).collect();
+    let runs =
+        keys.iter().zip(&records).filter_map(|(key, record)| Run::read(&key.to_value(), record).ok()).collect_vec();
     Ok((keys, runs))
 }
 

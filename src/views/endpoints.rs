@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Extent, PAGE_RECORDS, PAGE_ROWS, Page, View, Viewpoint};
 use crate::base::ids::conversation_of;
-use crate::base::{EndpointId, Instant, Result, Role, sort};
+use crate::base::{CollectVec, EndpointId, Instant, Result, Role, sort};
 use crate::context::Context;
 use crate::model::conversation::endpoint::LastError;
 use crate::model::message::count;
@@ -228,9 +228,9 @@ pub(super) fn of_group(work: &mut Work<'_>, group: &str) -> VerbResult<Vec<Endpo
 fn of_id(work: &mut Work<'_>, id: &str) -> VerbResult<Option<Vec<Endpoint>>> {
     let Some(own) = conversation_of(id) else { return Ok(None) };
     let incoming = pass_over(name::find(work, id, Role::Target), &mut None)?.flatten();
-    let numbers = sort::distinct(incoming.iter().map(|found| found.number).chain([own]).collect());
+    let numbers = sort::distinct(incoming.iter().map(|found| found.number).chain([own]).collect_vec());
     let both = |conversation| [Role::Initiator, Role::Target].map(|role| EndpointId { conversation, role });
-    read(work, numbers.into_iter().flat_map(both).collect()).map(Some)
+    read(work, numbers.into_iter().flat_map(both).collect_vec()).map(Some)
 }
 
 fn read(work: &mut Work<'_>, sides: Vec<EndpointId>) -> VerbResult<Vec<Endpoint>> {

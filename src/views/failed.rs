@@ -6,7 +6,7 @@ use num_traits::ToPrimitive;
 
 use super::select::{Selection, select};
 use super::{Extent, PAGE_BYTES, Page, View, Viewpoint};
-use crate::base::{Instant, Result};
+use crate::base::{CollectVec, Instant, Result};
 use crate::model::change_log::Changed;
 use crate::model::message::ABOVE_ALL_ROWS;
 use crate::model::record::float;
@@ -82,7 +82,7 @@ pub(super) fn heads(
     let most = if extent == Extent::Page { failures::PAGE } else { MOST };
     let numbers = failures::conversations(work, wanted, kept, most)?;
     let head = |number| Changed::Conversation(number, Interval { from: 0, to: ABOVE_ALL_ROWS });
-    Ok(numbers.map(|numbers| numbers.into_iter().map(head).collect()))
+    Ok(numbers.map(|numbers| numbers.into_iter().map(head).collect_vec()))
 }
 
 /// A page of the messages on hold, and the stamp at which the next one begins.

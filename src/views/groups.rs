@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::endpoints::{EndpointFilter, conversations};
 use super::{Extent, PAGE_RECORDS, PAGE_ROWS, Page, View, Viewpoint};
 use crate::base::ids::text;
-use crate::base::{EndpointId, Result};
+use crate::base::{CollectVec, EndpointId, Result};
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::rules::membership::{all_members, member_key, read_member};
@@ -134,7 +134,7 @@ async fn shared(
     }
     loop {
         let keys = driver.tx.get_keys(StoreName::Members, &range, PAGE_ROWS.to_u32()).await?;
-        let members: Vec<(Rc<str>, EndpointId)> = keys.iter().filter_map(read_member).collect();
+        let members: Vec<(Rc<str>, EndpointId)> = keys.iter().filter_map(read_member).collect_vec();
         driver.look(|work| work.need(members.iter().map(|(_, side)| side.conversation), [])).await?;
         for (group, id) in &members {
             if current.as_ref().is_none_or(|current| current.group != *group) {

@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{Decoded, Result, Value, sort};
+use crate::base::{CollectVec, Decoded, Result, Value, sort};
 use crate::model::{Delayed, DelayedFilter, DelayedMessage};
 use crate::rules::delayed::handoff::{read, rows, stamp_of, whole};
 use crate::rules::delayed::tombstones::gone;
@@ -32,7 +32,7 @@ pub(crate) async fn read_backlog(from: Viewpoint<'_>, filter: Option<&DelayedFil
         let records = tx.get_range(StoreName::Delayed, &rows(), None, Direction::Forward).await?;
         let read = |(key, record): (&Key, &Value)| stamp_of(&key.to_value()).and_then(|stamp| read(stamp, record)).ok();
         // An unreadable row is skipped. The forwarder quarantines it.
-        backlog.handoff = keys.iter().zip(&records).filter_map(read).collect();
+        backlog.handoff = keys.iter().zip(&records).filter_map(read).collect_vec();
         sort::by(&mut backlog.handoff, |one, other| one.time.total_cmp(&other.time));
         let Some(filter) = filter else { return Ok(backlog) };
         for delayed in &backlog.handoff {

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::endpoints::Endpoint;
 use super::groups::holder;
 use super::{View, Viewpoint};
-use crate::base::{Body, Decoded, EndpointId, Instant, Result, Role};
+use crate::base::{Body, CollectVec, Decoded, EndpointId, Instant, Result, Role};
 use crate::model::message::count;
 use crate::model::{Conversation, Retry, System};
 use crate::rules::membership;
@@ -128,7 +128,7 @@ fn conversation(work: &mut Work<'_>, handle: Decoded) -> VerbResult<InspectedCon
     Ok(InspectedConversation {
         handles: roles
             .map(|role| Decoded { side: EndpointId { role, ..handle.side }, is_group: false, ..handle }.text()),
-        sides: roles.into_iter().filter_map(|role| side(work, found?, role)).collect(),
+        sides: roles.into_iter().filter_map(|role| side(work, found?, role)).collect_vec(),
         is_lane: found.is_some_and(|found| found.lane.is_some()),
         is_local: found.is_some_and(|found| found.local == Some(true)),
         is_failure: failed.is_some(),
@@ -164,7 +164,7 @@ fn side(work: &Work<'_>, conversation: &Conversation, role: Role) -> Option<Insp
             .filter(|outgoing| outgoing.handed == 0)
             .and_then(|_| unrouted::similar(work, &endpoint.far_service)),
         error: side.error.as_ref().map(|error| (error.code.to_f64().unwrap_or_default(), error.description.clone())),
-        timers: side.timers.iter().map(|timer| (Rc::clone(&timer.name), timer.at)).collect(),
+        timers: side.timers.iter().map(|timer| (Rc::clone(&timer.name), timer.at)).collect_vec(),
         endpoint,
     })
 }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use super::{Extent, Page, View, Viewpoint};
-use crate::base::{Error, Means, Result};
+use crate::base::{CollectVec, Error, Means, Result};
 use crate::model::change_log::Changed;
 use crate::model::message::count;
 use crate::model::outcome::{Entry, OutcomeKeys};
@@ -68,7 +68,7 @@ fn changes(work: &mut Work<'_>, OutcomesSince { queue, key, since }: &OutcomesSi
     let next = float(work.numbers()?.next_stamp());
     Ok(OutcomeChanges {
         added,
-        deleted: logged.map(|logged| logged.into_iter().filter_map(stamp).collect()),
+        deleted: logged.map(|logged| logged.into_iter().filter_map(stamp).collect_vec()),
         version: log.map_or_else(Vec::new, |log| [&log.version(definitions)[..], &[next]].concat()),
     })
 }
@@ -128,7 +128,7 @@ impl View for EndedSince {
             let (numbers, keys) = (work.numbers(), keys_of(work, &self.0)?);
             let next = numbers?.next_stamp();
             let ended = entries(work, keys, (None, self.1.unwrap_or(next)), u32::MAX)?;
-            Ok((ended.into_iter().map(|entry| entry.id).collect(), next))
+            Ok((ended.into_iter().map(|entry| entry.id).collect_vec(), next))
         })
         .await
     }

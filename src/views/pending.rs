@@ -9,7 +9,7 @@ use super::delayed::{select_delayed, still_waiting};
 use super::pending_places::{self, Places, places};
 use super::select::{Cursor, Selection};
 use super::{Extent, Page, View, Viewpoint, failed, waits};
-use crate::base::{Instant, Result};
+use crate::base::{CollectVec, Instant, Result};
 use crate::context::host::Host;
 use crate::model::change_log::Changed;
 use crate::model::pending::{DELAYED, FAILED, QUEUED};
@@ -161,7 +161,7 @@ pub(crate) async fn pending(
         match page.next {
             // A search for a rare state returns empty pages, so that it does not hold up writers.
             Some(next) if extent == Extent::Page && (!rows.is_empty() || query.state.is_some()) => {
-                return Ok(Page { rows, next: Some([f64::from(part)].into_iter().chain(next).collect()) });
+                return Ok(Page { rows, next: Some([f64::from(part)].into_iter().chain(next).collect_vec()) });
             }
             Some(_) => {}
             None => {
@@ -207,7 +207,7 @@ async fn unread<'a>(
 ) -> VerbResult<Page<PendingMessage>> {
     let Page { rows, next } = cursor.read(driver, Extent::Page).await?;
     let own = rows.iter().filter(|rows| rows.failure_in(queue).is_some() == (part == FAILED));
-    let mut rows: Vec<_> = own.flat_map(|rows| PendingMessage::of_rows(rows, queue)).collect();
+    let mut rows: Vec<_> = own.flat_map(|rows| PendingMessage::of_rows(rows, queue)).collect_vec();
     if part == QUEUED {
         pending_places::note(driver.core, &rows);
         waits::explain(driver, queue, &mut rows).await?;
@@ -237,14 +237,14 @@ async fn delayed(
             Page { rows: rows.await?, next: None }
         }
     };
-    let refs: Vec<_> = rows.iter().map(Delayed::message).collect();
-    let mut rows: Vec<_> = rows.into_iter().map(PendingMessage::of_stored).collect();
+    let refs: Vec<_> = rows.iter().map(Delayed::message).collect_vec();
+    let mut rows: Vec<_> = rows.into_iter().map(PendingMessage::of_stored).collect_vec();
     waits::explain_delayed(driver, &refs, &mut rows).await?;
     Ok(Page { rows, next })
 }
 
 fn delayed_of_key(work: &mut Work<'_>, queue: &Rc<str>, key: &Rc<str>) -> VerbResult<Vec<Delayed>> {
-    let messages = by_key::delayed(work, queue, key)?.into_iter().flat_map(|run| run.messages).collect();
+    let messages = by_key::delayed(work, queue, key)?.into_iter().flat_map(|run| run.messages).collect_vec();
     with_bodies(work, messages)
 }
 

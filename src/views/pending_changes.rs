@@ -9,7 +9,7 @@ use num_traits::ToPrimitive;
 
 use super::pending::{PendingQuery, pending};
 use super::{Extent, View, Viewpoint, waits};
-use crate::base::Result;
+use crate::base::{CollectVec, Result};
 use crate::context::group_locks::cover::COVERED;
 use crate::model::change_log::Changed;
 use crate::model::message::ABOVE_ALL_ROWS;
@@ -46,9 +46,9 @@ impl PendingChanges {
             Some(obstacles) if obstacles.awaits_turn => Some(locked(row.place.source, row.place.row)),
             _ => (row.is_running() || row.reader >= COVERED).then(|| locked(row.place.source, row.place.row)),
         });
-        let mut locked: Vec<_> = locked.collect();
+        let mut locked: Vec<_> = locked.collect_vec();
         locked.dedup();
-        log.into_iter().chain(locked.into_iter().flatten()).collect()
+        log.into_iter().chain(locked.into_iter().flatten()).collect_vec()
     }
 
     /// Updates the list whose version was passed as `since`.
@@ -108,7 +108,7 @@ async fn changes(driver: &mut Driver<'_>, query: &PendingQuery, since: &[f64]) -
         }
         _ => None,
     });
-    let heads = heads.collect();
+    let heads = heads.collect_vec();
     rows.retain(|row| query.has(row));
     let obstacles = driver.look(|work| waits::obstacles(work, &query.queue)).await?;
     Ok(PendingChanges { rows, changed, heads, obstacles, log: log.map(|log| log.version(definitions)) })

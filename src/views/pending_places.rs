@@ -10,7 +10,7 @@ use super::delayed::runs_for;
 use super::failed::heads;
 use super::pending::PendingQuery;
 use super::streams::position_of;
-use crate::base::Role;
+use crate::base::{CollectVec, Role};
 use crate::context::Context;
 use crate::model::change_log::Changed;
 use crate::model::pending::{DELAYED, FAILED};
@@ -40,7 +40,7 @@ pub(super) fn places(work: &mut Work<'_>, query: &PendingQuery, part: u32, exten
             prefetch(work, query);
             heads(work, (id, Some(queue)), Kept::InErrorQueue, extent)?
         }
-        (DELAYED, Some(id)) => Some(delayed(work, id)?.into_iter().collect()),
+        (DELAYED, Some(id)) => Some(delayed(work, id)?.into_iter().collect_vec()),
         (DELAYED, None) => None,
         _ if failures::cover(work, queue, state)? => heads(work, (id, Some(queue)), Kept::InPlace, extent)?,
         (_, Some(id)) => return queued(work, queue, id),

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::ids::is_id;
-use crate::base::{Decoded, Error, Result, Role, sort};
+use crate::base::{CollectVec, Decoded, Error, Result, Role, sort};
 use crate::model::change_log::Changed;
 use crate::model::{Conversation, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery, Rows, Status};
 use crate::rules::membership;
@@ -45,7 +45,7 @@ pub(crate) fn unlocked_read<'a>(
 
 fn retained_statuses(filter: &RowFilter) -> Vec<f64> {
     let statuses = [Status::RetainedReceived, Status::RetainedSent].map(|status| status.number().into());
-    statuses.into_iter().filter(|status| filter.has_status(*status)).collect()
+    statuses.into_iter().filter(|status| filter.has_status(*status)).collect_vec()
 }
 
 /// A page never ends among the transaction's own rows. Another commit would change their orders, and they would come twice.
@@ -149,7 +149,7 @@ fn retainers(
     let members = group.map(|group| membership::members(work, group)).transpose()?.unwrap_or_default();
     // An endpoint that is alone in its own group has no member record.
     let numbers = members.iter().map(|member| member.conversation).chain([conversation.number]);
-    Ok((queue.name, sort::distinct(numbers.collect()).into_iter().map(Changed::conversation).collect()))
+    Ok((queue.name, sort::distinct(numbers.collect_vec()).into_iter().map(Changed::conversation).collect_vec()))
 }
 
 /// Counts the messages that a commit at this moment would remove, and keeps the call for the commit. It also finds what the
@@ -175,13 +175,13 @@ pub(crate) async fn cancel(
     let Some(id) = filter.message_id.as_deref().and_then(|id| Uuid::try_parse(id).ok()) else {
         // Another database may have put these into the custom store.
         let listed = listed.iter().map(PendingMessage::of_delayed).filter(|message| filter.has(message));
-        let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect();
+        let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect_vec();
         let listed = (!ids.is_empty()).then(|| ChangePending { target: Target::Listed(ids), ..change.clone() });
-        return keep(preview, staged.into_iter().chain([change]).chain(listed).collect(), None).await;
+        return keep(preview, staged.into_iter().chain([change]).chain(listed).collect_vec(), None).await;
     };
     let view = PendingQuery { listed, ..PendingQuery::new(queue, filter, state) };
     let mut page = view.query(Viewpoint { preview: Some(&preview), ..Viewpoint::committed(core) }).await?;
-    let Some(found) = page.rows.pop() else { return keep(preview, staged.into_iter().collect(), None).await };
+    let Some(found) = page.rows.pop() else { return keep(preview, staged.into_iter().collect_vec(), None).await };
     let Some(row) = found.address else {
         drop(preview);
         return Ok(cancel_delayed(transaction, &found.message_id).await?.into());
@@ -210,8 +210,9 @@ async fn keep(mut preview: Preview<'_>, changes: Vec<ChangePending>, own: Option
     for change in changes {
         let queue = Rc::clone(&change.queue);
         let first_page: FirstPage = Rc::new(move |enqueued| {
-            let rows =
-                |own: Uuid| Target::Rows(enqueued.iter().filter(|(id, _)| *id == own).map(|(_, row)| *row).collect());
+            let rows = |own: Uuid| {
+                Target::Rows(enqueued.iter().filter(|(id, _)| *id == own).map(|(_, row)| *row).collect_vec())
+            };
             Rc::new(ChangePending { target: own.map_or_else(|| change.target.clone(), rows), ..change.clone() })
         });
         let cancel = Rc::new(CancelAtCommit { queue, first_page, reported: Cell::new(0) });

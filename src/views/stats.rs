@@ -5,7 +5,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use super::{View, Viewpoint};
-use crate::base::{BreakerState, EndpointId, Instant, Result};
+use crate::base::{BreakerState, CollectVec, EndpointId, Instant, Result};
 use crate::model::message::{self, count};
 use crate::model::{
     Catalog, Class, Counters, Counts, FIRST_QUEUE, HeldEntry, OutgoingEntry, RUN_ROWS, ReadyEntry, Run, State, Tally,
@@ -212,7 +212,7 @@ fn first_row(work: &mut Work<'_>, id: EndpointId, is_held: bool) -> VerbResult<O
     let number = if is_held { side.visible_end() } else { side.cursor };
     let end = if is_held { side.next_expected } else { side.visible_end() };
     let mut places: Vec<(Class, u64)> =
-        side.system.iter().filter(|row| row.held == is_held).map(|row| (Class::System, row.number)).collect();
+        side.system.iter().filter(|row| row.held == is_held).map(|row| (Class::System, row.number)).collect_vec();
     places.extend((number < end).then_some((Class::Received, number)));
     let mut first = None;
     for (class, number) in places {

@@ -10,7 +10,7 @@ use num_traits::ToPrimitive;
 use super::PAGE_BYTES;
 use super::endpoints::of_group;
 use super::select::Selection;
-use crate::base::{EndpointId, Error, Result, Role, Value, sort};
+use crate::base::{CollectVec, EndpointId, Error, Result, Role, Value, sort};
 use crate::model::change_log::Changed;
 use crate::model::lane::ROLE;
 use crate::model::message::{self, count};
@@ -108,7 +108,7 @@ impl<'a> Stream<'a> {
             let records = self.ahead.take().unwrap_or_else(|| self.read(tx, direction, runs)).await?;
             self.is_complete = count(records.len()) < u64::from(self.batch);
             // Storage reads the conversations while the runs are decoded.
-            let numbers: Vec<u64> = records.iter().filter_map(Run::conversation_of).collect();
+            let numbers: Vec<u64> = records.iter().filter_map(Run::conversation_of).collect_vec();
             let conversations = driver.look(|work| work.need(numbers.iter().copied(), []));
             let (conversations, problem) = join(conversations, async { self.decode(tx, &records, direction) }).await;
             conversations?;
@@ -208,12 +208,12 @@ pub(super) fn streams<'a>(
     };
     let endpoints = match (&filter.conversation, &filter.key) {
         (Some(handle), _) if number.is_some() => {
-            work.find(handle)?.map(|(conversation, role)| (*conversation, role)).into_iter().collect()
+            work.find(handle)?.map(|(conversation, role)| (*conversation, role)).into_iter().collect_vec()
         }
         _ if selection.only.is_some() => changed_endpoints(work, selection)?,
-        (_, Some(key)) => by_key::lanes(work, service, key)?.into_iter().map(|lane| (lane, ROLE)).collect::<Vec<_>>(),
+        (_, Some(key)) => by_key::lanes(work, service, key)?.into_iter().map(|lane| (lane, ROLE)).collect_vec(),
         _ if members.is_some() => {
-            let numbers = members.iter().flatten().map(|side| side.conversation).collect();
+            let numbers = members.iter().flatten().map(|side| side.conversation).collect_vec();
             both_ends(by_key::read_all(work, &sort::distinct(numbers))?)
         }
         _ => {
@@ -241,14 +241,14 @@ pub(super) fn streams<'a>(
 /// Both endpoints of the conversations in [`Selection::only`].
 fn changed_endpoints(work: &mut Work<'_>, selection: Selection<'_>) -> VerbResult<Vec<(Conversation, Role)>> {
     let number = |changed: &Changed| if let Changed::Conversation(number, _) = changed { Some(*number) } else { None };
-    let numbers: Vec<u64> = selection.only.unwrap_or_default().iter().filter_map(number).collect();
+    let numbers: Vec<u64> = selection.only.unwrap_or_default().iter().filter_map(number).collect_vec();
     let mut found = by_key::read_all(work, &numbers)?;
     found.retain(|conversation| selection.queue.is_some() || conversation.has_failed());
     Ok(both_ends(found))
 }
 
 fn both_ends(conversations: Vec<Conversation>) -> Vec<(Conversation, Role)> {
-    conversations.into_iter().flat_map(|one| [(one.clone(), Role::Initiator), (one, Role::Target)]).collect()
+    conversations.into_iter().flat_map(|one| [(one.clone(), Role::Initiator), (one, Role::Target)]).collect_vec()
 }
 
 /// For each stream of an endpoint, its id and the row number at which the next page continues.
@@ -258,7 +258,7 @@ pub(super) fn places(streams: &[Stream<'_>], filter: &RowQuery) -> Vec<f64> {
         .iter()
         .filter_map(|stream| Some([stream.id?, stream.runs.front().map_or(NOTHING_LEFT, place)]))
         .flatten()
-        .collect()
+        .collect_vec()
 }
 
 /// The position from which one row is read.
@@ -309,7 +309,7 @@ fn queue_streams<'a>(
             Range { lower: Bound::Including(order_key(service, from)), upper: Bound::Excluding(end(service)) },
         )
     };
-    Ok(work.catalog.services_on(queue).map(|service| stream(service.number)).collect())
+    Ok(work.catalog.services_on(queue).map(|service| stream(service.number)).collect_vec())
 }
 
 /// A lower bound for the order of a queue's ready rows, to skip the retained ones before them.

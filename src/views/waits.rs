@@ -5,7 +5,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{EndpointId, Map};
+use crate::base::{CollectVec, EndpointId, Map};
 use crate::context::locks::Sharing;
 use crate::model::conversation::links::LinkState;
 use crate::model::dependency::{Node, RANKS, Wait};
@@ -27,7 +27,7 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
     let obstacles = driver.look(|work| obstacles(work, queue)).await?;
     let heads = driver.look(|work| head_ids(work, messages)).await?;
     let dependencies = driver.look(|work| {
-        let blocked: Vec<_> = messages.iter().map(|message| blocked(work, message)).collect();
+        let blocked: Vec<_> = messages.iter().map(|message| blocked(work, message)).collect_vec();
         dependencies(work, &blocked)
     });
     let dependencies = dependencies.await?;
@@ -126,7 +126,7 @@ pub(super) async fn explain_failed(driver: &mut Driver<'_>, messages: &mut [Pend
             lane.failed().filter(|failed| failed.was_delayed && lane.is_linked())?;
             lane.message(Uuid::try_parse(&message.message_id).ok()?)
         };
-        let refs: Vec<_> = messages.iter().map(never_arrived).collect();
+        let refs: Vec<_> = messages.iter().map(never_arrived).collect_vec();
         dependencies(work, &refs)
     });
     let found = found.await?;
@@ -191,10 +191,10 @@ fn awaited(work: &mut Work<'_>, Wait { on, rank, .. }: &Wait, ranked: &mut Ranke
     let name = Key::list([&on.queue, &on.key].map(|part| Key::Text(Rc::clone(part))));
     if !ranked.contains_key(&name) {
         let lookups = nodes::lookups(work, on.all(RANKS), Some(MAX_AWAITED))?;
-        ranked.insert(name.clone(), lookups.iter().map(|lookup| (lookup.rank, text(lookup.message.id))).collect());
+        ranked.insert(name.clone(), lookups.iter().map(|lookup| (lookup.rank, text(lookup.message.id))).collect_vec());
     }
     let own = ranked.get(&name).into_iter().flatten().take_while(|(other, _)| other <= rank);
-    let message_ids: Vec<_> = own.map(|(_, id)| Rc::clone(id)).collect();
+    let message_ids: Vec<_> = own.map(|(_, id)| Rc::clone(id)).collect_vec();
     Ok((!message_ids.is_empty()).then(|| Awaited { dependency: on.clone(), message_ids }))
 }
 

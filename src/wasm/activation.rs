@@ -20,7 +20,7 @@ use super::{history, input};
 use crate::activation::{
     Activation, Call, Evidence, Failed, Handled, Handler, Policy, Request, Settings, Stored, Verdict,
 };
-use crate::base::{Error, Result, Value};
+use crate::base::{CollectVec, Error, Result, Value};
 use crate::model::record::float;
 use crate::model::{Definitions, OwnContracts, Rows, ServiceChange, Thrown};
 use crate::rules::definitions::define::Define;
@@ -217,7 +217,7 @@ impl Handler for Given {
 }
 
 fn batches(rows: &[Rows]) -> JsValue {
-    write(&rows.iter().map(Batch::from).collect::<Vec<_>>()).unwrap_or_default()
+    write(&rows.iter().map(Batch::from).collect_vec()).unwrap_or_default()
 }
 
 fn flag(object: &Value, name: &'static str) -> bool {
@@ -251,7 +251,7 @@ fn read_handled(given: &Value) -> Result<(Verdict, Evidence)> {
     let evidence = Evidence {
         report: history::report(&given.0, "evidence")?,
         assessment: read(&given.0, "evidence")?,
-        requests: given.field("requests").items().iter().map(request).collect(),
+        requests: given.field("requests").items().iter().map(request).collect_vec(),
         has_results: flag(&given, "hasResults"),
         has_progressed: flag(&given, "hasProgressed"),
         is_batch_postponed: flag(&given, "isBatchPostponed"),

@@ -11,6 +11,7 @@ use super::broker::RawBroker;
 use super::transmit::resume_transmission;
 use crate::activation::SharedBroker;
 use crate::activation::backoff::{Backoffs, Cause, long_wait, outage_text};
+use crate::base::CollectVec;
 use crate::model::Pause;
 use crate::model::record::float;
 
@@ -79,7 +80,9 @@ impl RawBackoffs {
     /// For each destination: in how many milliseconds it is probed, or -1 if it is up.
     pub fn probes(&self) -> Vec<f64> {
         let health = self.0.destinations().into_iter().map(|destination| self.0.health(&destination));
-        health.map(|health| if health.is_down { (health.next_probe - self.0.now()).max(0.0) } else { -1.0 }).collect()
+        health
+            .map(|health| if health.is_down { (health.next_probe - self.0.now()).max(0.0) } else { -1.0 })
+            .collect_vec()
     }
 
     /// The wait of a message whose probe has failed.

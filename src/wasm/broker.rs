@@ -11,7 +11,7 @@ use super::error::{promise, to_js};
 use super::settings::{given, size_limit};
 use super::transaction::RawTransaction;
 use super::{input, output};
-use crate::base::Value;
+use crate::base::{CollectVec, Value};
 use crate::model::{OutcomeState, OwnContracts, Thrown};
 use crate::outbox::{self, Relay};
 use crate::web::convert::{read, read_or_default, write};
@@ -22,7 +22,7 @@ use crate::web::settings::{Callbacks, Settings};
 #[wasm_bindgen(js_name = deleteBroker)]
 pub fn delete_broker(name: String, others: JsValue) -> Promise {
     promise(async move {
-        outbox::delete_broker(&name, Value(others).items().iter().filter_map(Value::text).collect()).await?;
+        outbox::delete_broker(&name, Value(others).items().iter().filter_map(Value::text).collect_vec()).await?;
         Ok(JsValue::UNDEFINED)
     })
 }

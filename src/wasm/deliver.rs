@@ -10,7 +10,7 @@ use super::broker::RawBroker;
 use super::error::{checked, promise};
 use super::input;
 use super::transport::RawEnvelope;
-use crate::base::Result;
+use crate::base::{CollectVec, Result};
 use crate::remote::deliver::delivery::{DeliverContext, Delivery};
 use crate::remote::envelope::Acknowledgement;
 use crate::remote::inbound::{GivenBody, GivenEnvelope};
@@ -27,7 +27,7 @@ impl RawBroker {
             let (member, context) = (Rc::clone(&self.member), DeliverContext { from: from.map(Into::into), via });
             Ok(promise(async move {
                 let deliveries = member.deliver(given, context).await?;
-                write(&deliveries.iter().map(RawDelivery::from).collect::<Vec<_>>())
+                write(&deliveries.iter().map(RawDelivery::from).collect_vec())
             }))
         })
     }

@@ -9,6 +9,7 @@ use wasm_bindgen::prelude::*;
 use super::error::{checked, promise};
 use super::output::{RawGroupState, group_state};
 use super::{RawBroker, RawTransaction};
+use crate::base::CollectVec;
 use crate::broker::Broker;
 use crate::broker::delayed::reschedule;
 use crate::model::QueueOptions;
@@ -92,7 +93,7 @@ exports!(RawBroker.member: Broker as broker => {
     fn endedSince(queue: Rc<str>, stamp: Option<u64>) -> (Vec<Rc<str>>, u64) { broker.see(EndedSince(queue, stamp)).await }
     fn inspect(handles: Vec<Rc<str>>) -> Vec<Option<InspectedConversation>> { broker.see(Inspect(handles)).await }
     fn groupStates(groups: Vec<Rc<str>>) -> Vec<RawGroupState> {
-        broker.see(GroupStates(groups)).await.map(|states| states.into_iter().map(group_state).collect())
+        broker.see(GroupStates(groups)).await.map(|states| states.into_iter().map(group_state).collect_vec())
     }
     fn pauseDestination(queue: Rc<str>, to: Rc<str>, until: f64) { broker.pause_destination(&queue, &to, until).await }
     fn whyUnrouted(handle: Rc<str>) -> Option<Rc<str>> { broker.call(WhyUnrouted(handle)).await }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use serde::{Deserialize, Serialize};
 use wasm_bindgen::JsValue;
 
-use crate::base::Result;
+use crate::base::{CollectVec, Result};
 use crate::model::history::HTTP_STATUS;
 use crate::model::record::float;
 use crate::model::{History, RETRY_KEY, Report};
@@ -21,7 +21,7 @@ pub(super) struct RawHistory<'a> {
 
 impl<'a> From<&'a History> for RawHistory<'a> {
     fn from(history: &'a History) -> Self {
-        let pauses = history.pauses.iter().map(|pause| (&*pause.destination, pause.since, pause.until)).collect();
+        let pauses = history.pauses.iter().map(|pause| (&*pause.destination, pause.since, pause.until)).collect_vec();
         Self { sent: float(history.sent), refused_since: history.refused_since, pauses }
     }
 }
@@ -73,6 +73,6 @@ impl FailureHeaders {
             ("HttpKeepKey", self.keep_key),
             ("HttpAttempted", self.attempted),
         ];
-        all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+        all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect_vec()
     }
 }

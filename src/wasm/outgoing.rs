@@ -8,7 +8,7 @@ use uuid::Uuid;
 use wasm_bindgen::JsValue;
 
 use super::output;
-use crate::base::{Body, Part, Result, Value};
+use crate::base::{Body, CollectVec, Part, Result, Value};
 use crate::model::series::Repeat;
 use crate::model::{Delay, Dependency, OutgoingMessage};
 use crate::runtime::core::Core;
@@ -37,7 +37,7 @@ pub(super) fn send(
         headers: headers.clone(),
         body: body.clone(),
     };
-    let messages: Vec<_> = std::iter::repeat_with(message).take(to.len()).collect();
+    let messages: Vec<_> = std::iter::repeat_with(message).take(to.len()).collect_vec();
     sending(core, to, messages, when)
 }
 
@@ -76,7 +76,7 @@ impl Columns {
                 size,
             },
         };
-        Ok(types.into_iter().zip(self.sizes).enumerate().map(message).collect())
+        Ok(types.into_iter().zip(self.sizes).enumerate().map(message).collect_vec())
     }
 }
 

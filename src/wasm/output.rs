@@ -5,7 +5,7 @@ use uuid::Uuid;
 use wasm_bindgen::JsValue;
 
 use super::rows::Batch;
-use crate::base::{Body, Result, Value};
+use crate::base::{Body, CollectVec, Result, Value};
 use crate::model::record::float;
 use crate::model::stats::Counts;
 use crate::model::{MessageOutcome, Rows, State};
@@ -16,7 +16,7 @@ use crate::views::stats::BrokerStats;
 use crate::web::convert::{Opaque, write};
 
 pub(super) fn received(Received { rows, .. }: Received) -> Result<JsValue> {
-    write(&rows.iter().map(Batch::from).collect::<Vec<_>>())
+    write(&rows.iter().map(Batch::from).collect_vec())
 }
 
 pub(super) fn rows(rows: &Page<Rows>) -> Result<JsValue> {
@@ -25,15 +25,15 @@ pub(super) fn rows(rows: &Page<Rows>) -> Result<JsValue> {
 
 pub(super) fn outcome_changes(changes: &OutcomeChanges) -> Result<JsValue> {
     write(&RawOutcomeChanges {
-        added: changes.added.iter().map(RawOutcome::from).collect(),
-        deleted: changes.deleted.as_ref().map(|stamps| stamps.iter().copied().map(float).collect()),
+        added: changes.added.iter().map(RawOutcome::from).collect_vec(),
+        deleted: changes.deleted.as_ref().map(|stamps| stamps.iter().copied().map(float).collect_vec()),
         version: changes.version.clone(),
     })
 }
 
 /// Message ids as 16 bytes each. Formatting them in the package is cheaper than passing strings across the boundary.
 pub(super) fn ids(ids: impl IntoIterator<Item = Uuid>) -> JsValue {
-    let ids: Vec<_> = ids.into_iter().map(Uuid::into_bytes).collect();
+    let ids: Vec<_> = ids.into_iter().map(Uuid::into_bytes).collect_vec();
     Value::from_bytes(ids.as_flattened()).0
 }
 
@@ -43,7 +43,7 @@ pub(super) fn group_state(state: Option<Body>) -> RawGroupState {
 }
 
 pub(super) fn page<'a, T, Raw: Serialize>(page: &'a Page<T>, raw: fn(&'a T) -> Raw) -> Result<JsValue> {
-    write(&Page { rows: page.rows.iter().map(raw).collect(), next: page.next.clone() })
+    write(&Page { rows: page.rows.iter().map(raw).collect_vec(), next: page.next.clone() })
 }
 
 #[derive(Serialize)]

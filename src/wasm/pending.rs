@@ -11,7 +11,7 @@ use super::broker::{RawBroker, position};
 use super::error::promise;
 use super::input;
 use super::rows::{RawObstacles, RawPending};
-use crate::base::Result;
+use crate::base::{CollectVec, Result};
 use crate::model::PendingMessage;
 use crate::model::change_log::Changed;
 use crate::model::record::float;
@@ -101,14 +101,14 @@ impl RawBroker {
             let places = changes.rows.iter().map(|row| row.place);
             let places: Vec<f64> = places
                 .flat_map(|at| [at.part.into(), at.order, float(at.source), at.row.map_or(-1.0, float)])
-                .collect();
+                .collect_vec();
             write(&RawChanges {
                 rows: in_slices(&mut written(changes.rows), &member.core).await?,
                 places: Opaque(Float64Array::from(places.as_slice()).into()),
                 is_whole: changes.changed.is_none(),
                 conversations,
                 stamps,
-                heads: changes.heads.iter().map(|(lane, id)| (float(*lane), &**id)).collect(),
+                heads: changes.heads.iter().map(|(lane, id)| (float(*lane), &**id)).collect_vec(),
                 obstacles: changes.obstacles.as_deref().map(RawObstacles::from),
                 version,
             })

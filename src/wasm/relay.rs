@@ -12,7 +12,7 @@ use wasm_bindgen_futures::JsFuture;
 use super::broker::RawBroker;
 use super::error::promise;
 use super::output;
-use crate::base::{Body, Error, ErrorCode, Part, Value};
+use crate::base::{Body, CollectVec, Error, ErrorCode, Part, Value};
 use crate::model::Thrown;
 use crate::model::record::float;
 use crate::outbox::record::{self, Record, Stored};
@@ -23,7 +23,7 @@ use crate::web::convert::{Opaque, read, write};
 /// The package's `prepare`: see `PreparedBodies` in `pkg/src/broker/wasm/raw.ts`.
 pub(super) fn hook(prepare: Function) -> Prepare {
     Box::new(move |records: &[Record]| {
-        let all = Value::list(records.iter().map(|record| record.fields.clone()).collect());
+        let all = Value::list(records.iter().map(|record| record.fields.clone()).collect_vec());
         let called = Promise::resolve(&prepare.call1(&JsValue::UNDEFINED, &all.0).unwrap_or_default());
         let (answer, count) = (JsFuture::from(called), records.len());
         answer.map(move |answer| prepared(&Value(answer.unwrap_or_default()), count)).boxed_local()
@@ -44,7 +44,7 @@ fn prepared(answer: &Value, count: usize) -> Vec<Prepared> {
         };
         Prepared { body, problem: error_of(problems.item(index)).as_ref().map(Thrown::from) }
     };
-    (0..count).map(one).collect()
+    (0..count).map(one).collect_vec()
 }
 
 /// A `BrokerError` of the package, which becomes the cause.

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use serde::Serialize;
 
 use super::history::RawHistory;
+use crate::base::CollectVec;
 use crate::model::archive::DropCause;
 use crate::model::columns::Column;
 use crate::model::history::Outage;
@@ -198,7 +199,7 @@ impl<'a> From<&'a Awaited> for RawAwaited<'a> {
         Self {
             queue: &dependency.queue,
             key: &dependency.key,
-            message_ids: message_ids.iter().map(|id| &**id).collect(),
+            message_ids: message_ids.iter().map(|id| &**id).collect_vec(),
         }
     }
 }
@@ -217,7 +218,7 @@ pub(super) struct RawObstacles<'a> {
 impl<'a> From<&'a Obstacles> for RawObstacles<'a> {
     fn from(obstacles: &'a Obstacles) -> Self {
         let Obstacles { is_off, is_activation_off, is_leased, awaits_turn, ref pauses, ref outages } = *obstacles;
-        let paused = pauses.iter().map(|pause| &*pause.destination).collect();
+        let paused = pauses.iter().map(|pause| &*pause.destination).collect_vec();
         Self { is_off, is_activation_off, is_leased, awaits_turn, paused, outages }
     }
 }
@@ -242,7 +243,7 @@ impl<'a> From<&'a PendingMessage> for RawPending<'a> {
             blocked_by: message.blocked_by(),
             may_be_applied: message.may_be_applied(),
             obstacles: message.obstacles().map(RawObstacles::from),
-            after: message.after().iter().map(RawAwaited::from).collect(),
+            after: message.after().iter().map(RawAwaited::from).collect_vec(),
             priority: Some(message.priority()).filter(|priority| *priority != 5),
             unordered: !message.is_ordered(),
             on_hold: message.is_on_hold(),

@@ -6,7 +6,7 @@ use wasm_bindgen::prelude::*;
 
 use super::error::checked;
 use super::{RawBroker, input, output};
-use crate::base::{Result, Value};
+use crate::base::{CollectVec, Result, Value};
 use crate::saga::verbs::{ChangeRun, DefineSaga, RunAction, RunChange};
 use crate::saga::{Event, EventKind, Function, Plan, RunState, SagaRun, Task};
 use crate::web::convert::{Opaque, read, write};
@@ -81,7 +81,7 @@ impl<'a> From<&'a SagaRun> for RawRun<'a> {
             id: &run.id,
             conversation_handle: &run.handle,
             state: run.state(),
-            steps: run.history.plan.steps.iter().map(|step| &*step.name).collect(),
+            steps: run.history.plan.steps.iter().map(|step| &*step.name).collect_vec(),
             step: run.step().map(|step| &**step),
             waiting_for: run.history.waiting_for().map(|step| &**step),
             last_error: run.last_error().map(|error| &**error),
@@ -89,7 +89,7 @@ impl<'a> From<&'a SagaRun> for RawRun<'a> {
             retry_at: run.retry_at,
             ended_at: run.ended_at(),
             deadline: run.history.plan.deadline,
-            events: run.history.events.iter().map(event).collect(),
+            events: run.history.events.iter().map(event).collect_vec(),
         }
     }
 }

@@ -9,7 +9,7 @@ use wasm_bindgen::prelude::*;
 use super::broker::RawBroker;
 use super::error::{promise, to_js};
 use super::transport::GivenTransport;
-use crate::base::Result;
+use crate::base::{CollectVec, Result};
 use crate::model::record::float;
 use crate::rules::resume::Resume;
 use crate::runtime::core::Core;
@@ -39,7 +39,7 @@ impl RawBroker {
 
     /// The services that remote brokers can send to.
     pub fn targets(&self) -> Vec<String> {
-        self.member.targets().iter().map(|name| name.to_string()).collect()
+        self.member.targets().iter().map(|name| name.to_string()).collect_vec()
     }
 
     /// Ends the waits of messages that handlers have postponed or that could not be transmitted.

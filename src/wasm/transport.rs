@@ -9,7 +9,7 @@ use wasm_bindgen::JsValue;
 use super::history::{self, FailureHeaders, RawHistory};
 use super::{given, input};
 use crate::base::ids::text;
-use crate::base::{Error, ErrorCode, Result};
+use crate::base::{CollectVec, Error, ErrorCode, Result};
 use crate::model::History;
 use crate::model::record::float;
 use crate::remote::envelope::MessageEnvelope;
@@ -27,7 +27,7 @@ impl GivenTransport {
     }
 
     fn call(&self, method: &'static str, envelopes: &[MessageEnvelope], earlier: &History) -> Sending {
-        let envelopes: Vec<_> = envelopes.iter().map(RawEnvelope::from).collect();
+        let envelopes: Vec<_> = envelopes.iter().map(RawEnvelope::from).collect_vec();
         let arguments = write(&envelopes).and_then(|envelopes| Ok([envelopes, write(&RawHistory::from(earlier))?]));
         let call = arguments.map(|arguments| given::call(&self.0, method, &arguments));
         async move {

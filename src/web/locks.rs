@@ -17,7 +17,7 @@ use wasm_bindgen_futures::JsFuture;
 use web_sys::AbortController;
 
 use crate::base::browser::{sleep, spawn};
-use crate::base::{Map, Value};
+use crate::base::{CollectVec, Map, Value};
 use crate::context::locks::{Guard, Locks, NoLock};
 
 /// How many seconds the browser may take to answer a request that does not queue.
@@ -176,7 +176,7 @@ fn names(snapshot: &JsValue, prefix: &str) -> Vec<(String, String)> {
         let name = lock.field("name").text()?.strip_prefix(prefix)?.to_owned();
         Some((name, lock.field("clientId").text().unwrap_or_default()))
     };
-    held.iter().filter_map(own).collect()
+    held.iter().filter_map(own).collect_vec()
 }
 
 /// The browser's answer, or `otherwise` if none comes in time.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use wasm_bindgen::JsValue;
 
 use super::convert::{Opaque, read, write};
-use crate::base::Value;
+use crate::base::{CollectVec, Value};
 use crate::model::archive::DropCause;
 use crate::model::notification::Subjects;
 use crate::model::record::float;
@@ -62,9 +62,9 @@ pub(crate) fn to_js(notification: &Notification) -> JsValue {
         outgoing: notification.outgoing,
         archive: notification.archive,
         states: &notification.states,
-        dropped: notification.dropped.iter().map(RawDropped::from).collect(),
-        disabled: notification.disabled.iter().map(|(queue, reason)| RawDisabled { queue, reason }).collect(),
-        failed: notification.failed.iter().map(RawFailed::from).collect(),
+        dropped: notification.dropped.iter().map(RawDropped::from).collect_vec(),
+        disabled: notification.disabled.iter().map(|(queue, reason)| RawDisabled { queue, reason }).collect_vec(),
+        failed: notification.failed.iter().map(RawFailed::from).collect_vec(),
         critical: &notification.critical,
         transmitted: &notification.transmitted,
         unsent: &notification.unsent,

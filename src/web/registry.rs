@@ -28,7 +28,7 @@ use super::settings::{Callbacks, Given, Identities, Settings, Storage};
 use super::timer::WebTimer;
 use super::wake::Wake;
 use crate::base::browser::spawn;
-use crate::base::{Error, ErrorCode, RealTime, Result};
+use crate::base::{CollectVec, Error, ErrorCode, RealTime, Result};
 use crate::broker::Broker;
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
@@ -325,7 +325,7 @@ impl Connection {
     }
 
     fn live_members(&self) -> Vec<Rc<Member>> {
-        self.members.borrow().iter().filter_map(Weak::upgrade).collect()
+        self.members.borrow().iter().filter_map(Weak::upgrade).collect_vec()
     }
 
     /// Unregisters the connection, so that no further broker joins it.

@@ -5,7 +5,7 @@
 //! here follow references, and `runtime::body_references` maintains them. No key is ever used for a second body.
 
 use super::{VerbResult, Work};
-use crate::base::{Part, Result, Value, sort};
+use crate::base::{CollectVec, Part, Result, Value, sort};
 use crate::store::{Bound, Change, Key, Range, StoreName, Tx};
 
 const TAG: &str = "body";
@@ -39,7 +39,7 @@ impl Reference {
         let from = key(first, matches!(range.lower, Bound::Excluding(_)));
         let to = key(last, matches!(range.upper, Bound::Including(_)));
         let keys = tx.get_keys(StoreName::Meta, &Range::up_to(from, to), None).await?;
-        Ok(keys.iter().filter_map(Self::from_key).collect())
+        Ok(keys.iter().filter_map(Self::from_key).collect_vec())
     }
 }
 

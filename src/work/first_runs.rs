@@ -4,7 +4,7 @@
 use futures_util::future::join;
 use num_traits::ToPrimitive;
 
-use crate::base::{Result, Value};
+use crate::base::{CollectVec, Result, Value};
 use crate::model::message::side_of;
 use crate::store::{Direction, Range, StoreName, Tx};
 
@@ -35,5 +35,5 @@ pub(super) async fn read(tx: &Tx, ranges: &[&Range]) -> Result<Vec<Value>> {
         Err(error) if error.is_corrupt() => Vec::new(),
         keys => keys?,
     };
-    Ok(ranges.iter().map_while(|range| runs.get(range.positions_in(&keys))?.first().cloned()).collect())
+    Ok(ranges.iter().map_while(|range| runs.get(range.positions_in(&keys))?.first().cloned()).collect_vec())
 }

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{Decoded, EndpointId};
+use crate::base::{CollectVec, Decoded, EndpointId};
 use crate::context::group_locks::cover::cover_of;
 use crate::context::group_locks::{Caller, Claim};
 use crate::context::lease;
@@ -36,7 +36,7 @@ impl Work<'_> {
     /// Interrupts until the origin-wide locks of these groups have been requested.
     pub(crate) fn request_locks<'g>(&self, groups: impl Iterator<Item = &'g Rc<str>>) -> VerbResult<()> {
         let wanted: Vec<_> =
-            groups.filter(|group| self.context.locks.needs_request(group, self.caller())).cloned().collect();
+            groups.filter(|group| self.context.locks.needs_request(group, self.caller())).cloned().collect_vec();
         if wanted.is_empty() { Ok(()) } else { Err(Interrupt::NeedsLocks(wanted.into())) }
     }
 

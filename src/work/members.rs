@@ -3,7 +3,7 @@
 
 use num_traits::ToPrimitive;
 
-use crate::base::Value;
+use crate::base::{CollectVec, Value};
 use crate::store::{Key, Range, StoreName};
 use crate::work::Work;
 use crate::work::interrupt::VerbResult;
@@ -39,7 +39,7 @@ impl Work<'_> {
         for key in stored.iter().filter_map(Key::from_value).filter(|key| !self.changes.members.contains_key(key)) {
             keys.insert(keys.partition_point(|other| *other < key), key);
         }
-        Ok(keys.iter().take(most).map(Key::to_value).collect())
+        Ok(keys.iter().take(most).map(Key::to_value).collect_vec())
     }
 
     /// The records of a range with their keys, in no order.
@@ -48,7 +48,7 @@ impl Work<'_> {
         let keys = self.get_keys(StoreName::Members, range.clone(), None)?.to_vec();
         let stored = keys.iter().zip(self.get_range(StoreName::Members, range.clone(), None)?);
         let mut found: Vec<_> =
-            stored.filter_map(|(key, record)| Some((Key::from_value(key)?, record.clone()))).collect();
+            stored.filter_map(|(key, record)| Some((Key::from_value(key)?, record.clone()))).collect_vec();
         found.retain(|(key, _)| !self.changes.members.contains_key(key));
         found.extend(
             range.entries_of(&self.changes.members).filter_map(|(key, record)| Some((key.clone(), record.clone()?))),

@@ -40,7 +40,7 @@ use litemap::LiteMap;
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
-use crate::base::{Decoded, EndpointId, Error, ErrorCode, Instant, Result, Role, Value};
+use crate::base::{CollectVec, Decoded, EndpointId, Error, ErrorCode, Instant, Result, Role, Value};
 use crate::context::Context;
 use crate::model::Class;
 use crate::model::conversation::{Conversation, State};
@@ -122,7 +122,7 @@ impl Work<'_> {
     /// The stored endpoints of a service. Scans all conversations.
     pub(crate) fn sides_of(&mut self, service: u32) -> VerbResult<Vec<EndpointId>> {
         let numbers = self.reads.answer(Request::Sides(service))?.iter().filter_map(Value::number);
-        Ok(numbers.filter_map(|number| number.to_u64()).map(EndpointId::from_number).collect())
+        Ok(numbers.filter_map(|number| number.to_u64()).map(EndpointId::from_number).collect_vec())
     }
 
     /// Recomputes each service's counters from its endpoints. Scans all conversations, and skips unreadable ones.

@@ -8,7 +8,7 @@ use num_traits::ToPrimitive;
 use super::bodies::{read_bodies, read_body};
 use super::first_runs;
 use super::pipeline::pipeline;
-use crate::base::{EndpointId, Map, Result, Role, Value};
+use crate::base::{CollectVec, EndpointId, Map, Result, Role, Value};
 use crate::context::Context;
 use crate::model::message::count;
 use crate::model::record::{float, value};
@@ -123,7 +123,7 @@ impl ReadSet {
             return Ok(());
         }
         let stored = self.answer(Request::Keys(StoreName::Members, range.clone(), Some(KEYS)))?;
-        let keys: Vec<Key> = stored.iter().filter_map(Key::from_value).collect();
+        let keys: Vec<Key> = stored.iter().filter_map(Key::from_value).collect_vec();
         let last = keys.last().filter(|_| count(stored.len()) == u64::from(KEYS)).cloned();
         self.known_keys.push((Range { upper: last.map_or(range.upper, Bound::Including), lower: range.lower }, keys));
         Ok(())
@@ -248,7 +248,7 @@ impl ReadSet {
             self.conversations = std::mem::take(&mut conversations);
         }
         let queues = std::mem::take(&mut self.queues);
-        let mut all: Vec<Request> = std::mem::take(&mut self.requests).into_keys().collect();
+        let mut all: Vec<Request> = std::mem::take(&mut self.requests).into_keys().collect_vec();
         let others = all.len();
         all.extend(span.map(|span| Request::Range(StoreName::Conversations.into(), span, None, Direction::Forward)));
         let spans = all.len() - others;
@@ -294,23 +294,23 @@ fn are_neighbours(one: &Request, next: &Request) -> bool {
 
 /// The result of each request. Those that a shared read does not answer are made one by one.
 async fn ask_together(tx: &Tx, requests: &[Request]) -> Result<Vec<Vec<Value>>> {
-    let ranges: Vec<&Range> = requests.iter().filter_map(Request::first_run).collect();
-    let mut answers: Vec<_> = first_runs::read(tx, &ranges).await?.into_iter().map(|run| vec![run]).collect();
+    let ranges: Vec<&Range> = requests.iter().filter_map(Request::first_run).collect_vec();
+    let mut answers: Vec<_> = first_runs::read(tx, &ranges).await?.into_iter().map(|run| vec![run]).collect_vec();
     answers.extend(pipeline(requests.iter().skip(answers.len()).map(|request| ask(tx, request))).await?);
     Ok(answers)
 }
 
 async fn ask(tx: &Tx, request: &Request) -> Result<Vec<Value>> {
     match request {
-        Request::Get(StoreName::Bodies, row) => Ok(read_body(tx, row).await?.into_iter().collect()),
+        Request::Get(StoreName::Bodies, row) => Ok(read_body(tx, row).await?.into_iter().collect_vec()),
         Request::Bodies(rows) => read_bodies(tx, rows).await,
-        Request::Get(store, key) => Ok(tx.get(*store, key).await?.into_iter().collect()),
+        Request::Get(store, key) => Ok(tx.get(*store, key).await?.into_iter().collect_vec()),
         Request::Range(Source::Store(StoreName::Messages), range, Some(limit), Direction::Forward) => {
             read_in_pages(tx, range.clone(), *limit).await
         }
         Request::Range(source, range, limit, direction) => tx.get_range(*source, range, *limit, *direction).await,
         Request::Keys(store, range, limit) => {
-            Ok(tx.get_keys(*store, range, *limit).await?.iter().map(Key::to_value).collect())
+            Ok(tx.get_keys(*store, range, *limit).await?.iter().map(Key::to_value).collect_vec())
         }
         Request::Sides(service) => {
             let mut sides = Vec::new();
@@ -326,7 +326,7 @@ async fn ask(tx: &Tx, request: &Request) -> Result<Vec<Value>> {
                 services.entry(side.service).or_default().add_side(conversation, role, side);
             })
             .await?;
-            Ok(services.iter().map(|(service, counters)| counters.record(*service)).collect())
+            Ok(services.iter().map(|(service, counters)| counters.record(*service)).collect_vec())
         }
     }
 }

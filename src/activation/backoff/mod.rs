@@ -9,7 +9,7 @@ use std::rc::{Rc, Weak};
 
 use self::pauses::KnownPause;
 use super::SharedBroker;
-use crate::base::{Map, doubled};
+use crate::base::{CollectVec, Map, doubled};
 use crate::model::{Notification, Resumed};
 use crate::runtime::core::Observer;
 
@@ -185,7 +185,7 @@ impl Backoffs {
     }
 
     pub(crate) fn destinations(&self) -> Vec<Rc<str>> {
-        self.all.borrow().iter().map(|backoff| Rc::clone(&backoff.destination)).collect()
+        self.all.borrow().iter().map(|backoff| Rc::clone(&backoff.destination)).collect_vec()
     }
 
     /// The destinations that are down or paused.

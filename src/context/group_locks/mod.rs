@@ -21,7 +21,7 @@ use std::rc::Rc;
 
 use futures_channel::oneshot;
 
-use crate::base::{Instant, Map};
+use crate::base::{CollectVec, Instant, Map};
 use crate::context::group_locks::takeovers::Takeovers;
 use crate::context::group_locks::waiting::{Contention, Waiter};
 use crate::context::lease::Leases;
@@ -200,7 +200,7 @@ impl GroupLocks {
     /// The groups held by any context, according to the origin's locks or the leases.
     pub(crate) async fn held_in_origin(&self) -> Vec<String> {
         match (&self.sharing, &self.leases) {
-            (Sharing::Locks(origin), _) => origin.held().await.into_iter().map(|(name, _)| name).collect(),
+            (Sharing::Locks(origin), _) => origin.held().await.into_iter().map(|(name, _)| name).collect_vec(),
             (Sharing::Leases, Some(leases)) => leases.held().await.unwrap_or_default(),
             _ => Vec::new(),
         }

@@ -6,7 +6,7 @@ use futures_channel::oneshot;
 
 use super::cover::is_cover;
 use super::{Assumed, GroupLocks, Holders};
-use crate::base::{Instant, Result, join_all};
+use crate::base::{CollectVec, Instant, Result, join_all};
 use crate::context::lease::{Holding, LIFE};
 use crate::context::locks::{NoLock, Sharing};
 use crate::store::Tx;
@@ -93,7 +93,7 @@ impl GroupLocks {
     /// enough that `tx` sees no other context's lease. Taking one would cost two more storage transactions, and it
     /// would outlive a page that is reloaded between them.
     pub(crate) async fn check_assumed(&self, tx: &Tx) -> Result<Option<Rc<str>>> {
-        let groups: Vec<_> = self.assumed.borrow().iter().flatten().map(|(group, _)| Rc::clone(group)).collect();
+        let groups: Vec<_> = self.assumed.borrow().iter().flatten().map(|(group, _)| Rc::clone(group)).collect_vec();
         let Some(first) = groups.first() else { return Ok(None) };
         match &self.leases {
             Some(leases) if leases.is_lock() && leases.are_free(tx, &groups).await? => Ok(None),
@@ -147,7 +147,7 @@ impl GroupLocks {
         let long = groups.iter().filter(|(_, holders)| holders.transaction.is_some() && holders.since <= time);
         let is_late = |holders: &Holders| holders.since <= time - LIFE;
         long.map(|(group, holders)| ((Rc::clone(group), holders.number), holders.has_lease || is_late(holders)))
-            .collect()
+            .collect_vec()
     }
 
     /// Dates the holdings that began after `now` back to `since`. The clock was set back, and they would get no heartbeat.
@@ -177,7 +177,7 @@ impl GroupLocks {
             holders.transaction == Some(transaction) && (holders.has_lease || holders.since <= time)
         };
         let leased = groups.iter().filter(|(_, holders)| is_leased(holders));
-        leased.map(|(group, holders)| (Rc::clone(group), holders.number)).collect()
+        leased.map(|(group, holders)| (Rc::clone(group), holders.number)).collect_vec()
     }
 
     /// Records that the commit of a transaction deleted its leases.

@@ -7,8 +7,8 @@ use uuid::Uuid;
 
 use super::System;
 use super::endpoint::EndpointRecord;
-use crate::base::Value;
 use crate::base::ids::text;
+use crate::base::{CollectVec, Value};
 use crate::model::attempts::Retry;
 use crate::model::message::Class;
 use crate::model::record::{self, Fields, Read};
@@ -43,7 +43,7 @@ pub(crate) struct Replaced {
 impl Replaced {
     fn record(&self) -> Value {
         let ids = std::iter::once(&self.by).chain(&self.unfinished).map(|id| Value::from(&*text(*id)));
-        Value::list([self.received, self.returned].map(record::value).into_iter().chain(ids).collect())
+        Value::list([self.received, self.returned].map(record::value).into_iter().chain(ids).collect_vec())
     }
 
     fn read(value: &Value) -> Read<Option<Self>> {
@@ -64,7 +64,7 @@ impl Attempted {
     pub(super) fn record(&self) -> Value {
         let mut record = vec![
             record::value(self.received),
-            Value::list(self.system.iter().copied().map(record::value).collect()),
+            Value::list(self.system.iter().copied().map(record::value).collect_vec()),
             self.overtaken.as_ref().map_or_else(Value::null, |retry| retry.record()),
         ];
         if self.replaced.is_some() || !self.cancelled.is_empty() {
@@ -73,7 +73,7 @@ impl Attempted {
         if !self.cancelled.is_empty() {
             for class in [Class::System, Class::Received] {
                 let numbers = self.cancelled.iter().filter(|row| row.0 == class).map(|row| record::value(row.1));
-                record.push(Value::list(numbers.collect()));
+                record.push(Value::list(numbers.collect_vec()));
             }
         }
         Value::list(record)
@@ -145,12 +145,12 @@ impl EndpointRecord {
     /// Removes the mark. The first `applied` of its rows may be applied; `None`: all of them.
     pub(crate) fn clear_in_flight(&mut self, applied: Option<u64>) {
         let applied = applied.and_then(|count| usize::try_from(count).ok()).unwrap_or(usize::MAX);
-        let rows: Vec<_> = self.rows_in_flight().take(applied).collect();
+        let rows: Vec<_> = self.rows_in_flight().take(applied).collect_vec();
         for row in rows {
             self.set_may_be_applied(row);
         }
         self.attempt_counts.in_flight = Default::default();
-        self.attempted.cancelled = self.cancelled_rows().collect();
+        self.attempted.cancelled = self.cancelled_rows().collect_vec();
     }
 
     /// The first row after those that show anything of an attempt or a dependency. `None` unless the rows from there on

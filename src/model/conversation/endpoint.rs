@@ -11,7 +11,7 @@ use super::attempted::Attempted;
 use super::links::Links;
 use super::reorder::Ahead;
 use super::{Held, Interval, Outgoing, State, System, SystemRow, Timer, TimerWait};
-use crate::base::Value;
+use crate::base::{CollectVec, Value};
 use crate::model::attempts::{AttemptCounts, Retry};
 use crate::model::expiry::Expiry;
 use crate::model::message::{Class, Run};
@@ -191,7 +191,7 @@ impl EndpointRecord {
             let behind = Interval { from: interval.from.max(to), to: interval.to };
             [before, behind]
         });
-        let left: Vec<Interval> = parts.filter(|part| part.from < part.to).collect();
+        let left: Vec<Interval> = parts.filter(|part| part.from < part.to).collect_vec();
         let length = |intervals: &[Interval]| intervals.iter().map(|interval| interval.to - interval.from).sum::<u64>();
         let gone = length(intervals).saturating_sub(length(&left));
         *intervals = left;

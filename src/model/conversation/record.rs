@@ -7,7 +7,7 @@ use super::endpoint::{EndpointRecord, LastError};
 use super::links::Links;
 use super::reorder::Ahead;
 use super::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer, TimerWait};
-use crate::base::{Bits, Instant, Result, Value};
+use crate::base::{Bits, CollectVec, Instant, Result, Value};
 use crate::model::attempts::{AttemptCounts, Retry};
 use crate::model::expiry::Expiry;
 use crate::model::failure::FailedAt;
@@ -149,7 +149,9 @@ impl EndpointRecord {
     fn record(&self) -> Value {
         let intervals = |list: &[Interval]| {
             Value::list(
-                list.iter().flat_map(|interval| [record::value(interval.from), record::value(interval.to)]).collect(),
+                list.iter()
+                    .flat_map(|interval| [record::value(interval.from), record::value(interval.to)])
+                    .collect_vec(),
             )
         };
         let system = |row: &SystemRow| {
@@ -175,7 +177,7 @@ impl EndpointRecord {
         side.extend([
             intervals(&self.kept_intervals),
             intervals(&self.copied_intervals),
-            Value::list(self.system.iter().map(system).collect()),
+            Value::list(self.system.iter().map(system).collect_vec()),
         ]);
         side.extend([record::value(self.next_system), optional(self.entry)]);
         side.push(
@@ -186,7 +188,7 @@ impl EndpointRecord {
         side.extend(record::values(&[self.fence, self.runs, self.first_order, self.last_order]));
         side.extend([Value::from(self.has_bodies), Value::from(self.has_group_state)]);
         side.push(self.outgoing.as_ref().map_or_else(Value::null, |outgoing| outgoing.record(self.next_send)));
-        side.push(Value::list(self.timers.iter().map(Timer::record).collect()));
+        side.push(Value::list(self.timers.iter().map(Timer::record).collect_vec()));
         side.push(self.attempt_counts.record());
         side.push(self.retry.as_ref().map_or_else(Value::null, |retry| retry.record()));
         // Trailing fields are left out while they have their defaults.
@@ -209,7 +211,8 @@ impl EndpointRecord {
         if needs_attempts {
             side.push(self.attempted.record());
         }
-        let passing = (!self.passing.is_empty()).then(|| Value::list(self.passing.iter().map(Retry::record).collect()));
+        let passing =
+            (!self.passing.is_empty()).then(|| Value::list(self.passing.iter().map(Retry::record).collect_vec()));
         let wait = [record::value(self.timer_wait.since), Value::from(self.timer_wait.defers_end)];
         let [since, defers_end] = wait.map(|field| has_wait.then_some(field));
         let last = [

@@ -1,7 +1,7 @@
 //! The reorder buffer: messages from a remote broker that arrived before their predecessors.
 
 use super::Interval;
-use crate::base::Value;
+use crate::base::{CollectVec, Value};
 use crate::model::record::{self, Fields, Read};
 
 /// An endpoint's parked rows (status 2).
@@ -72,7 +72,7 @@ impl Ahead {
             let left = Interval { from: interval.from, to: interval.to.min(from) };
             [left, Interval { from: interval.from.max(to), to: interval.to }]
         });
-        self.parked = parts.filter(|part| part.from < part.to).collect();
+        self.parked = parts.filter(|part| part.from < part.to).collect_vec();
         self.bytes = left;
         before - self.count()
     }

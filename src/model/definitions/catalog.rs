@@ -8,7 +8,7 @@ use litemap::LiteMap;
 use num_traits::ToPrimitive;
 
 use super::{PriorityRule, SentBy, Validation};
-use crate::base::{Error, ErrorCode, Means, Result, Value};
+use crate::base::{CollectVec, Error, ErrorCode, Means, Result, Value};
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::Key;
 
@@ -67,7 +67,7 @@ impl Contract {
         let entry = |(message_type, sent_by): &(Rc<str>, SentBy)| {
             Value::list(vec![Value::from(&**message_type), Value::from(sent_by.name())])
         };
-        record.push(Value::list(self.entries.iter().map(entry).collect()));
+        record.push(Value::list(self.entries.iter().map(entry).collect_vec()));
         Value::list(record)
     }
 }
@@ -133,7 +133,7 @@ pub(crate) struct ServiceDefinition {
 impl ServiceDefinition {
     pub(crate) fn record(&self) -> Value {
         let mut record = head(Kind::Service, &self.name);
-        let contracts = self.contracts.iter().map(|contract| Value::from(&**contract)).collect();
+        let contracts = self.contracts.iter().map(|contract| Value::from(&**contract)).collect_vec();
         record.extend([
             Value::from(self.number),
             Value::from(self.queue),
@@ -292,7 +292,7 @@ impl Catalog {
             3 => {
                 let (number, queue) = (fields.small()?, fields.small()?);
                 let implicit = fields.flag()?;
-                let contracts = fields.list()?.iter().filter_map(Value::text).map(Rc::from).collect();
+                let contracts = fields.list()?.iter().filter_map(Value::text).map(Rc::from).collect_vec();
                 self.put_service(ServiceDefinition { name, number, queue, contracts, implicit });
             }
             4 => {

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use super::{DEFAULT, Definitions};
-use crate::base::Map;
+use crate::base::{CollectVec, Map};
 use crate::model::message::system;
 
 type Names = RefCell<Map<Rc<str>, Vec<Rc<str>>>>;
@@ -27,7 +27,7 @@ impl OwnContracts {
         }
         for (service, options) in services {
             self.accepted.borrow_mut().change(service.as_str().into(), |known| extend(known, [DEFAULT.into()]));
-            self.accept(service, options.contracts.iter().map(|name| name.as_str().into()).collect());
+            self.accept(service, options.contracts.iter().map(|name| name.as_str().into()).collect_vec());
         }
     }
 

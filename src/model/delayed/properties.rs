@@ -7,8 +7,8 @@ use uuid::Uuid;
 
 use super::store::DelayedMessage;
 use super::{Delayed, Place, To};
-use crate::base::Decoded;
 use crate::base::ids::text;
+use crate::base::{CollectVec, Decoded};
 use crate::model::expiry::NEVER;
 use crate::model::lane::{LaneKey, UNORDERED_LANES};
 use crate::model::record::float;
@@ -45,7 +45,7 @@ impl From<Delayed> for DelayedMessage {
             time: delayed.time,
             // In a column of headers, a message without any has `undefined`.
             headers: delayed.headers.filter(|headers| !headers.value().is_undefined()),
-            properties: properties.into_iter().map(|(name, value)| (name.into(), value)).collect(),
+            properties: properties.into_iter().map(|(name, value)| (name.into(), value)).collect_vec(),
             body: delayed.body,
             number_of_retries: delayed.waits,
         }

@@ -13,7 +13,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::{Delayed, Place, To};
-use crate::base::{EndpointId, Instant, Value};
+use crate::base::{CollectVec, EndpointId, Instant, Value};
 use crate::model::columns::Columns;
 use crate::model::countdown::Countdown;
 use crate::model::expiry::NEVER;
@@ -153,7 +153,7 @@ impl Run {
             seen: seen.clone(),
             handoff: None,
         };
-        Ok(Self { key, messages: stamps.into_iter().zip(columns.rows(time)).map(message).collect() })
+        Ok(Self { key, messages: stamps.into_iter().zip(columns.rows(time)).map(message).collect_vec() })
     }
 
     /// The key of its lookup, if its messages were enqueued.
@@ -170,7 +170,7 @@ impl Run {
 /// The stamps of a run's messages. The record has null if they are consecutive.
 fn read_stamps(key: RunKey, stamps: &Value) -> Read<Vec<u64>> {
     if stamps.is_null() {
-        return Ok(((key.last + 1).saturating_sub(key.count)..=key.last).collect());
+        return Ok(((key.last + 1).saturating_sub(key.count)..=key.last).collect_vec());
     }
     let mut list = Fields::part(stamps)?;
     let stamps: Vec<u64> = (0..stamps.len()).map(|_| list.number()).collect::<Read<_>>()?;
@@ -180,10 +180,10 @@ fn read_stamps(key: RunKey, stamps: &Value) -> Read<Vec<u64>> {
 
 pub(crate) fn record(messages: &[Rc<Delayed>]) -> Value {
     let Some((first, last)) = messages.first().zip(messages.last()) else { return Value::null() };
-    let rows: Vec<Row> = messages.iter().map(|delayed| delayed.row(delayed.time)).collect();
+    let rows: Vec<Row> = messages.iter().map(|delayed| delayed.row(delayed.time)).collect_vec();
     let columns = Columns::of(&rows);
     let follow = first.place.stamp + count(messages.len()) == last.place.stamp + 1;
-    let stamps = || Value::list(messages.iter().map(|delayed| record::value(delayed.place.stamp)).collect());
+    let stamps = || Value::list(messages.iter().map(|delayed| record::value(delayed.place.stamp)).collect_vec());
     Value::list(vec![
         Value::from(1u32),
         first.to.record(),
@@ -233,15 +233,15 @@ impl Mark {
         let named = messages.iter().filter(|delayed| delayed.is_named);
         let large = messages.iter().filter(|delayed| delayed.is_large());
         Self {
-            names: named.map(|delayed| delayed.id).collect(),
-            large: large.map(|delayed| delayed.place.stamp).collect(),
+            names: named.map(|delayed| delayed.id).collect_vec(),
+            large: large.map(|delayed| delayed.place.stamp).collect_vec(),
         }
     }
 
     pub(crate) fn record(&self) -> Value {
-        let bytes: Vec<u8> = self.names.iter().flat_map(|id| *id.as_bytes()).collect();
+        let bytes: Vec<u8> = self.names.iter().flat_map(|id| *id.as_bytes()).collect_vec();
         let names = if bytes.is_empty() { Value::null() } else { Value::from_bytes(&bytes) };
-        let large = self.large.iter().map(|stamp| record::value(*stamp)).collect();
+        let large = self.large.iter().map(|stamp| record::value(*stamp)).collect_vec();
         Value::list(vec![Value::from(1u32), names, Value::list(large)])
     }
 
@@ -257,5 +257,5 @@ impl Mark {
 /// Ids of 16 bytes each.
 pub(crate) fn read_ids(column: &Value) -> Vec<Uuid> {
     let bytes = column.bytes().unwrap_or_default();
-    bytes.as_chunks().0.iter().copied().map(Uuid::from_bytes).collect()
+    bytes.as_chunks().0.iter().copied().map(Uuid::from_bytes).collect_vec()
 }

@@ -6,7 +6,7 @@ use futures_util::FutureExt;
 
 use super::record::Stored;
 use super::source::{Access, Source};
-use crate::base::{Error, Result, Value, join_all};
+use crate::base::{CollectVec, Error, Result, Value, join_all};
 use crate::model::relay::RelayCheckpoint;
 use crate::store::{Key, StoreName, delete_when_free, open_existing};
 use crate::web::registry;
@@ -34,7 +34,7 @@ async fn empty_sources(name: &str, known: Option<Vec<Rc<str>>>, deleted: &[Strin
     if let Some(Ok(meta)) = database.as_ref().map(|own| Access::begin(own, StoreName::Meta.name(), "readonly")) {
         let keys = meta.result(meta.store.get_all_keys()).await.unwrap_or_default().items();
         let stored = keys.iter().filter_map(Key::from_value).filter_map(|key| RelayCheckpoint::source(&key));
-        names.extend(stored.filter(|name| !names.contains(name)).collect::<Vec<_>>());
+        names.extend(stored.filter(|name| !names.contains(name)).collect_vec());
     }
     let mut emptied = Ok(());
     for source in names.iter().filter_map(is_kept) {

@@ -19,7 +19,7 @@ use super::record::Record;
 use super::source::Source;
 use super::wakes::{Channel, Observer, announce_source};
 use crate::base::browser::spawn;
-use crate::base::{Body, Error, Result};
+use crate::base::{Body, CollectVec, Error, Result};
 use crate::outbox::verb::Staged;
 use crate::runtime::staged::{Blocked, CatchUp};
 use crate::web::lifecycle::Lifecycle;
@@ -138,7 +138,7 @@ impl Relay {
             Ok(body) => (record.for_engine(body, problem, skew), None),
             Err(error) => (record.for_engine(Body::none(), problem, skew), Some(error)),
         };
-        records.iter().zip(prepared).map(staged).collect()
+        records.iter().zip(prepared).map(staged).collect_vec()
     }
 
     fn on_staged(self: Rc<Self>, id: &str, broker: Option<String>) {

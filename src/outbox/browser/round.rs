@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::pass::{Pass, Progress};
 use super::relay::{Relay, Turn};
 use super::source::Source;
-use crate::base::{Error, ErrorCode, sort};
+use crate::base::{CollectVec, Error, ErrorCode, sort};
 use crate::runtime::staged::{Blocked, Sources};
 
 /// What the task keeps for each source.
@@ -72,7 +72,7 @@ impl Relay {
             }
         }
         let takes_part = |state: &&mut State| state.last_key.is_some() && (has_calls || !state.is_stopped());
-        let mut active: Vec<&mut State> = states.iter_mut().filter(takes_part).collect();
+        let mut active: Vec<&mut State> = states.iter_mut().filter(takes_part).collect_vec();
         for state in &mut active {
             state.pass(self).begin(is_thorough);
         }

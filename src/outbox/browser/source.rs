@@ -12,7 +12,7 @@ use web_sys::{IdbDatabase, IdbKeyRange, IdbObjectStore, IdbRequest, IdbTransacti
 
 use super::record::{self, Stored};
 use crate::base::browser::{Listener, close};
-use crate::base::{Error, ErrorCode, Result, Value};
+use crate::base::{CollectVec, Error, ErrorCode, Result, Value};
 use crate::model::relay::Receipt;
 use crate::store::{Database, open_existing};
 
@@ -315,14 +315,14 @@ impl Access {
         let range = IdbKeyRange::bound_with_lower_open(&after.into(), &f64::MAX.into(), true)?;
         let keys = self.store.get_all_keys_with_key_and_limit(&range, limit)?;
         let values = self.result(self.store.get_all_with_key_and_limit(&range, limit)).await?;
-        Ok(Value(keys.result()?).items().into_iter().zip(values.items()).collect())
+        Ok(Value(keys.result()?).items().into_iter().zip(values.items()).collect_vec())
     }
 
     /// Deletes each run of neighbours with one request. Other values may lie between them.
     async fn delete_keys(&self, receipts: &[Receipt], first: f64, last: f64) -> Thrown<()> {
         let range = |first: f64, last: f64| IdbKeyRange::bound(&first.into(), &last.into());
         let keys = self.result(self.store.get_all_keys_with_key(&*range(first, last)?)).await?.items();
-        let keys: Vec<f64> = keys.iter().filter_map(Value::number).collect();
+        let keys: Vec<f64> = keys.iter().filter_map(Value::number).collect_vec();
         let is_taken = |key: &f64| receipts.binary_search_by(|receipt| receipt.key.total_cmp(key)).is_ok();
         for run in keys.split(|key| !is_taken(key)) {
             if let (Some(first), Some(last)) = (run.first(), run.last()) {

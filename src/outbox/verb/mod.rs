@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 use self::cancelled::Cancelled;
 use self::failures::{Cause, dead_letter, fail, is_refusal};
-use crate::base::{Error, ErrorCode, Instant, Result};
+use crate::base::{CollectVec, Error, ErrorCode, Instant, Result};
 use crate::broker::Broker;
 use crate::context::Context;
 use crate::model::dependency::Node;
@@ -197,7 +197,7 @@ impl Relay {
             let awaited = || record.options.after.iter().map(|key| &key.queue).chain([&record.queue]);
             let earlier = left.iter().find(|(queue, _)| awaited().any(|own| own == queue));
             let cancelled_at = cancelled.at(first);
-            let messages = chunk.iter().map(|staged| staged.record.message.clone()).collect();
+            let messages = chunk.iter().map(|staged| staged.record.message.clone()).collect_vec();
             let enqueue = Enqueue::new(Rc::clone(&record.queue), messages, record.options.clone());
             let message = enqueue.message(record.message.id);
             let stays = match first.step {
@@ -236,7 +236,7 @@ impl Relay {
         for service in Rc::clone(&work.catalog).services.values() {
             let records =
                 self.records.iter().map(|staged| &staged.record).filter(|record| record.queue == service.name);
-            let mut keys: Vec<_> = records.filter_map(|record| record.options.key.as_ref()).collect();
+            let mut keys: Vec<_> = records.filter_map(|record| record.options.key.as_ref()).collect_vec();
             keys.dedup();
             if keys.len() < MANY_KEYS {
                 continue;
@@ -245,7 +245,7 @@ impl Relay {
             // `replace` needs the names for each key.
             handoff::names(work).and(by_key::read_near(work.reads, service.number, &keys))?;
         }
-        let awaited: Vec<_> = self.records.iter().flat_map(|staged| &staged.record.options.after).collect();
+        let awaited: Vec<_> = self.records.iter().flat_map(|staged| &staged.record.options.after).collect_vec();
         for key in &awaited {
             cancellations::prefetch(work, &key.queue);
         }

@@ -13,7 +13,7 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
-use crate::base::{EndpointId, Error, Instant, Result, doubled, join_all};
+use crate::base::{CollectVec, EndpointId, Error, Instant, Result, doubled, join_all};
 use crate::model::{Report, Services};
 use crate::remote::claims::ASK_AGAIN;
 use crate::remote::pick::{Handed, Pick, Picked};
@@ -126,7 +126,7 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
         let pick = (goes_on && has_room(&slots)).then(|| pick(core, route, &slots, is_slow));
         let is_picking = pick.is_some();
         let picked = round(core, route, &mut settled, pick).await?;
-        let sides: Vec<EndpointId> = picked.handed.iter().map(|handed| handed.side).collect();
+        let sides: Vec<EndpointId> = picked.handed.iter().map(|handed| handed.side).collect_vec();
         let passed_over = is_picking && route.rotate(&sides, is_slow);
         wraps = if picked.handed.is_empty() { wraps + u32::from(picked.has_wrapped) } else { 0 };
         // Between two wraps every service has been looked at.
@@ -235,7 +235,7 @@ async fn round(core: &Rc<Core>, route: &Route, settled: &mut Vec<Settle>, pick: 
                 .map(move |result| (side, first, is_failure, result))
                 .boxed_local()
         })
-        .collect();
+        .collect_vec();
     let picking = pick.map(|pick| calling::<Picked>(core.commit_repaired(Rc::new(pick))));
     let mut failed = None;
     for (side, first, is_failure, result) in join_all(settling).await {

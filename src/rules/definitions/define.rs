@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Error, ErrorCode, Instant, Result, Value};
+use crate::base::{CollectVec, Error, ErrorCode, Instant, Result, Value};
 use crate::model::definitions::{Status, check_name};
 use crate::model::expiry::check_time_to_live;
 use crate::model::message::system;
@@ -200,7 +200,7 @@ impl Defining {
                 );
             }
         };
-        let contracts: Vec<Rc<str>> = options.contracts.iter().map(|contract| contract.as_str().into()).collect();
+        let contracts: Vec<Rc<str>> = options.contracts.iter().map(|contract| contract.as_str().into()).collect_vec();
         let Some(known) = self.catalog.services.get(name).cloned() else {
             let number = work.claim(Number::Service, 1)?.to_u32().ok_or(Interrupt::StaleCatalog)?;
             self.put_service(ServiceDefinition { name: name.into(), number, queue, contracts, implicit: false });
@@ -272,7 +272,7 @@ impl Defining {
         }
         let stamp = work.claim(Number::Stamp, 1)?;
         self.catalog.stamp = stamp;
-        let numbers: Vec<u32> = self.catalog.queues.values().map(|queue| queue.number).collect();
+        let numbers: Vec<u32> = self.catalog.queues.values().map(|queue| queue.number).collect_vec();
         let dropped = self.dropped_queues.iter().map(|queue| queue.number);
         let known = numbers.iter().copied().filter(|number| !self.new_queues.contains(number));
         work.need([], known.chain(dropped))?;

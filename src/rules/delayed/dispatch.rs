@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::series;
 use crate::base::ids::text;
-use crate::base::{Body, EndpointId, Error, ErrorCode, Instant, doubled};
+use crate::base::{Body, CollectVec, EndpointId, Error, ErrorCode, Instant, doubled};
 use crate::model::countdown::Countdown;
 use crate::model::delayed::Place;
 use crate::model::dependency::Node;
@@ -119,7 +119,7 @@ fn into_lane(work: &mut Work<'_>, to: &To, run: &[Delayed]) -> VerbResult<u64> {
     if run.is_empty() {
         return Ok(0);
     }
-    let rows = run.iter().map(|delayed| delayed.row(work.now)).collect();
+    let rows = run.iter().map(|delayed| delayed.row(work.now)).collect_vec();
     let nodes = nodes_of(work, run)?;
     arrival::arrive(work, (&lane, &service), rows, nodes)?;
     work.changes.counts.delayed_dispatched += count(run.len());

@@ -2,7 +2,7 @@
 
 use super::dispatch::{body_lost, dispatch, fail, lane_of, leave, nodes_of, put_back};
 use super::runs::{count_by_queue, delete_marked, marked_bodies};
-use crate::base::{EndpointId, Error, Instant, Map, Value};
+use crate::base::{CollectVec, EndpointId, Error, Instant, Map, Value};
 use crate::model::delayed::run::{Mark, Run, read_ids};
 use crate::model::delayed::{due_at, marks_of};
 use crate::model::message::count;
@@ -129,7 +129,7 @@ impl Remains {
         }
         self.bodies = match &self.mark {
             Some(mark) => marked_bodies(mark, work)?,
-            None => work.bodies(run.bodies())?.map(|(_, body)| body).collect(),
+            None => work.bodies(run.bodies())?.map(|(_, body)| body).collect_vec(),
         };
         Ok(())
     }
@@ -193,7 +193,7 @@ impl DueMessages {
         if is_missing {
             return Err(Interrupt::NeedsRead);
         }
-        self.bodiless = self.messages.extract_if(.., |delayed| lost.contains(&delayed.place)).collect();
+        self.bodiless = self.messages.extract_if(.., |delayed| lost.contains(&delayed.place)).collect_vec();
         Ok(())
     }
 
@@ -230,12 +230,12 @@ impl DueMessages {
     /// Reads the lanes, conversations and queues in one phase.
     fn read_destinations(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let lanes = self.first_per_destination().filter_map(|first| lane_of(work, &first.to)).map(|(lane, _)| lane);
-        let lanes: Vec<Lane> = lanes.collect();
+        let lanes: Vec<Lane> = lanes.collect_vec();
         // Prefetch the queues of the lanes, and the cached queues of each sender and its peer.
         let of_lanes = lanes.iter().filter_map(|lane| work.catalog.queue_of(lane.service)).map(|queue| queue.number);
         let of_sides = self.sides.keys().flat_map(|side| [*side, side.peer()]);
         let of_sides = of_sides.filter_map(|side| work.context.endpoint_queues.get(side));
-        let queues: Vec<u32> = of_lanes.chain(of_sides).collect();
+        let queues: Vec<u32> = of_lanes.chain(of_sides).collect_vec();
         let lanes = lane::read_ahead(work, lanes.iter());
         self.need_conversations(work, queues)?;
         lanes

@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use super::tombstones::{Removal, remember, remember_dropped};
 use crate::base::ids::text;
-use crate::base::{EndpointId, Value};
+use crate::base::{CollectVec, EndpointId, Value};
 use crate::model::archive::{DropCause, Origin};
 use crate::model::delayed::Place;
 use crate::model::message::count;
@@ -122,7 +122,7 @@ pub(crate) fn names(work: &mut Work<'_>) -> VerbResult<Vec<(Uuid, Location)>> {
     let records = work.get_range(StoreName::Members, range, None).map(<[Value]>::to_vec);
     let (keys, records) = (keys?, records?);
     let id = |key: &Value| key.item(1).text().and_then(|id| Uuid::try_parse(&id).ok());
-    Ok(keys.iter().zip(&records).filter_map(|(key, record)| Some((id(key)?, read_name(record).ok()?))).collect())
+    Ok(keys.iter().zip(&records).filter_map(|(key, record)| Some((id(key)?, read_name(record).ok()?))).collect_vec())
 }
 
 /// All marks: endpoint, stamp, and the message id if it is readable.
@@ -137,7 +137,7 @@ pub(crate) fn marks(work: &mut Work<'_>) -> VerbResult<Vec<(EndpointId, u64, Opt
         Some((EndpointId::from_number(parts.number().ok()?), parts.number().ok()?))
     };
     let marked = keys.iter().zip(&records).filter_map(|(key, record)| of(key).map(|of| (of, read_mark(record).ok())));
-    Ok(marked.map(|((side, stamp), id)| (side, stamp, id)).collect())
+    Ok(marked.map(|((side, stamp), id)| (side, stamp, id)).collect_vec())
 }
 
 /// Reads a message's name. `None`: it is no longer pending, or another sender stored it.

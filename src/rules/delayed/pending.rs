@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use super::{handoff, runs};
-use crate::base::{Map, Value};
+use crate::base::{CollectVec, Map, Value};
 use crate::model::columns::run_length;
 use crate::model::delayed::Place;
 use crate::model::delayed::run::Run;
@@ -19,11 +19,11 @@ pub(crate) fn flush_delayed(work: &mut Work<'_>) -> VerbResult<()> {
     for run in runs_to_change(work)? {
         runs::delete(work, &run)?;
         let is_left = |delayed: &Delayed| !work.changes.delayed.contains_key(&delayed.id);
-        let left: Vec<_> = run.messages.into_iter().filter(is_left).map(Rc::new).collect();
+        let left: Vec<_> = run.messages.into_iter().filter(is_left).map(Rc::new).collect_vec();
         runs::put(work, &left)?;
     }
     let mut stored: Map<Key, Rc<Delayed>> = Map::default();
-    let changed: Vec<Rc<Delayed>> = work.changes.delayed.values().filter_map(|shift| shift.to.clone()).collect();
+    let changed: Vec<Rc<Delayed>> = work.changes.delayed.values().filter_map(|shift| shift.to.clone()).collect_vec();
     for delayed in changed {
         match delayed.handoff {
             Some(handoff) => {
@@ -33,7 +33,7 @@ pub(crate) fn flush_delayed(work: &mut Work<'_>) -> VerbResult<()> {
             None => _ = stored.insert(delayed.place.key(), delayed),
         }
     }
-    let stored: Vec<Rc<Delayed>> = stored.values().cloned().collect();
+    let stored: Vec<Rc<Delayed>> = stored.values().cloned().collect_vec();
     let mut rest = stored.as_slice();
     while !rest.is_empty() {
         let (together, others) = rest.split_at(length(rest));
@@ -48,7 +48,7 @@ pub(crate) fn flush_delayed(work: &mut Work<'_>) -> VerbResult<()> {
 
 /// The runs that lose messages, except those of ended endpoints, which are already deleted.
 fn runs_to_change(work: &mut Work<'_>) -> VerbResult<Vec<Run>> {
-    let from: Vec<Place> = work.changes.delayed.values().filter_map(|shift| shift.from).collect();
+    let from: Vec<Place> = work.changes.delayed.values().filter_map(|shift| shift.from).collect_vec();
     let (mut runs, mut is_missing) = (Vec::<Run>::new(), false);
     for place in from {
         let has_it = |run: &Run| run.messages.iter().any(|delayed| delayed.place == place);

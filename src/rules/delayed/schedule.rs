@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::handoff::{self, Forgotten};
 use super::runs::delete_marked;
-use crate::base::{EndpointId, Error, ErrorCode, Role, Value};
+use crate::base::{CollectVec, EndpointId, Error, ErrorCode, Role, Value};
 use crate::model::countdown::Countdown;
 use crate::model::delayed::run::{Mark, Run};
 use crate::model::delayed::{Place, marks_of};
@@ -101,7 +101,7 @@ pub(crate) fn forget_all(
         stored.body.value = work.unread_body(stored.body_key());
     }
     let own = work.changes.delayed.values().filter_map(|shift| shift.to.clone());
-    let own: Vec<_> = own.filter(|own| own.side() == Some(id)).collect();
+    let own: Vec<_> = own.filter(|own| own.side() == Some(id)).collect_vec();
     for delayed in own {
         if delayed.handoff.is_some() {
             handoff::withdraw(work, &delayed, true);
@@ -110,7 +110,7 @@ pub(crate) fn forget_all(
         lost.push(Delayed::clone(&delayed));
     }
     let Some(why) = why.filter(|_| !lost.is_empty()) else { return Ok(()) };
-    let rows = lost.iter().map(|delayed| delayed.row(delayed.time)).collect();
+    let rows = lost.iter().map(|delayed| delayed.row(delayed.time)).collect_vec();
     drop_unstored(work, &origin, (side.next_send, rows), Status::Undelivered, why)
 }
 

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{Instant, Value};
+use crate::base::{CollectVec, Instant, Value};
 use crate::model::archive::{DropCause, Origin};
 use crate::model::{Fields, Read, Unreadable};
 use crate::rules::dedupe::DedupeKey;
@@ -63,7 +63,7 @@ pub(crate) fn remember_dropped(work: &mut Work<'_>, id: Uuid, time: Instant, (or
 /// What [`remember_dropped`] has stored. `None` for any other tombstone.
 pub(crate) fn recall_dropped(work: &mut Work<'_>, id: Uuid) -> VerbResult<Option<(Origin, DropCause)>> {
     let record = work.get(StoreName::Delayed, key(id))?.unwrap_or_default();
-    let mut fields = Fields::of(record.items().into_iter().skip(3).collect());
+    let mut fields = Fields::of(record.items().into_iter().skip(3).collect_vec());
     let fate = Origin::read(&mut fields).ok().zip(DropCause::read(&fields.any()));
     let is_kept = fields.any().boolean().unwrap_or(false);
     Ok(fate.map(|(origin, cause)| (Origin { is_kept, ..origin }, cause)))

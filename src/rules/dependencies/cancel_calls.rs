@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::cancellations::{current, hash, is_later, now};
 use crate::base::ids::text;
-use crate::base::{Instant, Value};
+use crate::base::{CollectVec, Instant, Value};
 use crate::model::{Fields, PendingFilter};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{VerbResult, Work};
@@ -36,7 +36,7 @@ impl Calls {
             ((u64::from_be_bytes(*hash), f64::from_be_bytes(*at)), u64::from_be_bytes(*flags))
         };
         let calls = bytes.as_chunks::<8>().0.as_chunks::<3>().0.iter().map(call);
-        Ok(Self(calls.filter(|((_, at), _)| *at > since).collect()))
+        Ok(Self(calls.filter(|((_, at), _)| *at > since).collect_vec()))
     }
 
     /// The first call that has cancelled a staged message.

@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use super::release::hold_reason;
-use crate::base::{Instant, Map, Value, sort};
+use crate::base::{CollectVec, Instant, Map, Value, sort};
 use crate::model::dependency::Wait;
 use crate::model::{Dependency, Fields, Finished, OutcomeState, Read};
 use crate::store::{Change, Key, StoreName};
@@ -33,12 +33,13 @@ impl Cancellations {
         let mut fields = Fields::open(record)?;
         let (forgotten, bytes) = (fields.any().number(), fields.any().bytes().unwrap_or_default());
         let pairs = bytes.as_chunks::<8>().0.as_chunks::<2>().0;
-        let entries = pairs.iter().map(|[hash, at]| (u64::from_be_bytes(*hash), f64::from_be_bytes(*at))).collect();
+        let entries = pairs.iter().map(|[hash, at]| (u64::from_be_bytes(*hash), f64::from_be_bytes(*at))).collect_vec();
         Ok(Self { forgotten, entries })
     }
 
     fn record(&self) -> Value {
-        let words: Vec<_> = self.entries.iter().flat_map(|(hash, at)| [hash.to_be_bytes(), at.to_be_bytes()]).collect();
+        let words: Vec<_> =
+            self.entries.iter().flat_map(|(hash, at)| [hash.to_be_bytes(), at.to_be_bytes()]).collect_vec();
         let forgotten = self.forgotten.map_or_else(Value::null, Value::from);
         Value::list(vec![Value::from(1u32), forgotten, Value::from_bytes(words.as_flattened())])
     }

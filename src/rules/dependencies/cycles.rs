@@ -4,7 +4,7 @@
 //! the dependents of a running message, or a message with a rank enters its lane late. Each asks here.
 
 use super::nodes;
-use crate::base::Map;
+use crate::base::{CollectVec, Map};
 use crate::model::Dependency;
 use crate::model::dependency::{NODES, Node, RANKS, Wait};
 use crate::store::{Key, Range};
@@ -48,7 +48,7 @@ impl Visit {
         }
         self.rank = Some(rank);
         let is_awaited = |node: &Node| node.rank.is_some_and(|own| own <= rank);
-        let rows: Vec<_> = self.unreached.iter().filter(|node| is_awaited(node)).filter_map(Node::row).collect();
+        let rows: Vec<_> = self.unreached.iter().filter(|node| is_awaited(node)).filter_map(Node::row).collect_vec();
         let is_ahead = |(lane, number)| rows.iter().any(|row| row.0 == lane && row.1 > number);
         for node in self.unreached.extract_if(.., |node| is_awaited(node) || node.row().is_some_and(is_ahead)) {
             waits.extend(node.unmet().cloned());
@@ -61,7 +61,7 @@ impl Search {
     /// reached in vain are not searched again.
     pub(crate) fn reaches(&mut self, work: &mut Work<'_>, from: &Node, target: &Node) -> VerbResult<Option<u64>> {
         let Some((key, rank)) = target.message.dependency().zip(target.rank) else { return Ok(None) };
-        let mut waits: Vec<Wait> = from.unmet().cloned().collect();
+        let mut waits: Vec<Wait> = from.unmet().cloned().collect_vec();
         while let Some(wait) = waits.pop() {
             if wait.on == key && wait.rank >= rank {
                 return Ok(Some(wait.rank));

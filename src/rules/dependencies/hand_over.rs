@@ -4,6 +4,7 @@ use uuid::Uuid;
 
 use super::cycles::Search;
 use super::{nodes, release};
+use crate::base::CollectVec;
 use crate::model::dependency::{Location, MAX_DEPENDENCIES, NODES, Node};
 use crate::model::{Finished, OutcomeState};
 use crate::work::{VerbResult, Work};
@@ -17,7 +18,7 @@ pub(crate) fn hand_over(work: &mut Work<'_>, old: &[Finished], unfinished: &[Uui
     let lowest = all.iter().filter(is_old).filter(|node| node.rank.is_some()).min_by_key(|node| node.rank);
     let start = work.changes.savepoint();
 
-    let mut new: Vec<Node> = all.iter().filter(|node| unfinished.contains(&node.message.id)).cloned().collect();
+    let mut new: Vec<Node> = all.iter().filter(|node| unfinished.contains(&node.message.id)).cloned().collect_vec();
     for node in &mut new {
         let location = node.location;
         nodes::move_to(work, node, Location::Nowhere)?;

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use crate::base::CollectVec;
 use crate::model::dependency::{NODES, Node};
 use crate::model::{Class, FailedAt, Lane, Reason, Thrown};
 use crate::rules::holds::Hold;
@@ -20,7 +21,7 @@ pub(crate) fn as_holds(work: &mut Work<'_>, key: Option<&Rc<str>>, from: u64) ->
         if pass_over(work.queue(queue.number).map(|own| own.has_dependents_on_hold), &mut None)? == Some(true) {
             let names =
                 [NODES.into(), Key::Text(Rc::clone(&queue.name))].into_iter().chain(key.cloned().map(Key::Text));
-            let found = work.read_range(StoreName::Members, Range::prefix(names.collect()), None, Node::read);
+            let found = work.read_range(StoreName::Members, Range::prefix(names.collect_vec()), None, Node::read);
             nodes.extend(pass_over(found, &mut None)?.into_iter().flatten().filter(|node| node.invalid.is_some()));
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::base::Value;
+use crate::base::{CollectVec, Value};
 use crate::model::dependency::{Location, Lookup, Node, RANKS, WAITS};
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Dependency, Finished, MessageRef, NEVER, record};
@@ -29,7 +29,7 @@ fn read(key: &Key, record: &Value) -> VerbResult<Node> {
 }
 
 pub(crate) fn lookups(work: &mut Work<'_>, range: Range, limit: Option<u32>) -> VerbResult<Vec<Lookup>> {
-    Ok(work.member_keys(range, limit)?.iter().filter_map(|key| Lookup::read(key).ok()).collect())
+    Ok(work.member_keys(range, limit)?.iter().filter_map(|key| Lookup::read(key).ok()).collect_vec())
 }
 
 /// The message of a key that has the lowest rank.

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use super::nodes;
 use crate::base::ids::text;
-use crate::base::sort;
+use crate::base::{CollectVec, sort};
 use crate::model::change_log::{Changed, LONGEST};
 use crate::model::conversation::links::LinkState;
 use crate::model::dependency::{Location, Node, WAITS};
@@ -66,9 +66,9 @@ pub(super) fn announce_blocker(work: &mut Work<'_>, key: &Dependency, rank: u64)
     let mut waits = nodes::lookups(work, range.clone(), Some(ANNOUNCED))?;
     let has_all = count(waits.len()) < u64::from(ANNOUNCED);
     let queues: Vec<Rc<str>> = if has_all {
-        waits.iter().map(|wait| Rc::clone(&wait.message.queue)).collect()
+        waits.iter().map(|wait| Rc::clone(&wait.message.queue)).collect_vec()
     } else {
-        work.catalog.queues.keys().cloned().collect()
+        work.catalog.queues.keys().cloned().collect_vec()
     };
     for queue in &queues {
         work.changes.notification.touch_all(queue);

@@ -12,8 +12,8 @@ pub(crate) mod expiry;
 
 use std::rc::Rc;
 
-use crate::base::BLUR;
 use crate::base::ids::text;
+use crate::base::{BLUR, CollectVec};
 use crate::context::Context;
 use crate::model::change_log::Changed;
 use crate::model::message::count;
@@ -184,7 +184,11 @@ pub(crate) fn entries(
     (list, from): (Option<&Rc<str>>, u64),
     limit: u32,
 ) -> VerbResult<Vec<Entry>> {
-    Ok(work.member_keys(keys.list(list, from), Some(limit))?.iter().filter_map(|key| Entry::read(key).ok()).collect())
+    Ok(work
+        .member_keys(keys.list(list, from), Some(limit))?
+        .iter()
+        .filter_map(|key| Entry::read(key).ok())
+        .collect_vec())
 }
 
 /// Applies the `keepOutcomes` of new definitions to the stored outcomes.

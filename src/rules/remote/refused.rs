@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use super::acknowledge::release;
 use crate::base::ids::text;
-use crate::base::{Body, EndpointId, Role, Value};
+use crate::base::{Body, CollectVec, EndpointId, Role, Value};
 use crate::model::message::count;
 use crate::model::{Class, Conversation, Due, DueKind, FailedAt, NEVER, RETRY_KEY, Thrown};
 use crate::rules::holds::Hold;
@@ -45,7 +45,7 @@ pub(crate) fn page(work: &mut Work<'_>, from: u64, limit: u32) -> VerbResult<(Ve
     let key = |kind, number| Due { at: NEVER, stamp: 0, kind, number }.key();
     let range = Range::up_to(key(DueKind::Transmit, from.saturating_sub(FIRST_STAMP)), key(DueKind::Expiry, 0));
     let mut rows: Vec<Due> =
-        work.get_keys(StoreName::Due, range, Some(limit + 1))?.iter().filter_map(Due::read).collect();
+        work.get_keys(StoreName::Due, range, Some(limit + 1))?.iter().filter_map(Due::read).collect_vec();
     let next = if count(rows.len()) > u64::from(limit) { rows.pop().map(|due| FIRST_STAMP + due.number) } else { None };
     let mut holds = Vec::new();
     for_all(rows.iter(), &mut |due| {
@@ -68,7 +68,7 @@ pub(crate) fn rewrite(
     let (run, index) = find_row(work, id, Class::Sent, number)?;
     let mut run = Rc::unwrap_or_clone(run);
     let set = |column: &Value, value: Value| {
-        Value::list((0..run.count).map(|at| if at == index { value.clone() } else { column.item(at) }).collect())
+        Value::list((0..run.count).map(|at| if at == index { value.clone() } else { column.item(at) }).collect_vec())
     };
     let key = Value::object(vec![(RETRY_KEY, Value::from(&*text(work.context.host.ids.uuid())))]);
     run.columns.headers = set(&run.columns.headers, run.columns.headers.item(index).merged(&key).merged(headers));

@@ -5,7 +5,7 @@
 use std::rc::Rc;
 
 use super::{RepairOutcome, lost_in, raw_row, rows};
-use crate::base::{Decoded, EndpointId, Role, Value};
+use crate::base::{CollectVec, Decoded, EndpointId, Role, Value};
 use crate::model::delayed::marks_of;
 use crate::model::delayed::run::count_marked;
 use crate::model::message::count;
@@ -42,7 +42,7 @@ pub(crate) fn repair(work: &mut Work<'_>, key: &Key) -> VerbResult<RepairOutcome
     let mut counted = work.recount()?;
     for queue in Rc::clone(&work.catalog).queues.values() {
         work.queue(queue.number)?;
-        let services: Vec<u32> = work.catalog.services_on(queue.number).map(|service| service.number).collect();
+        let services: Vec<u32> = work.catalog.services_on(queue.number).map(|service| service.number).collect_vec();
         work.change_queue(queue.number, |record| {
             record.index_version += 1;
             for service in services {
@@ -106,7 +106,7 @@ fn store_salvaged(work: &mut Work<'_>, mut conversation: Box<Conversation>) -> V
 fn expunge(work: &mut Work<'_>, number: u64) -> VerbResult<Vec<Value>> {
     let is_of = |side: EndpointId| side.conversation == number;
     let members = work.get_keys(StoreName::Members, all_members(), None)?;
-    let members: Vec<_> = members.iter().filter_map(Key::from_value).filter_map(|key| read_member(&key)).collect();
+    let members: Vec<_> = members.iter().filter_map(Key::from_value).filter_map(|key| read_member(&key)).collect_vec();
     let (own, others): (Vec<_>, Vec<_>) = members.into_iter().partition(|(_, side)| is_of(*side));
     let is_in = |members: &[(Rc<str>, EndpointId)], group: &Rc<str>| members.iter().any(|(other, _)| other == group);
     // A group's state is deleted with its last member.

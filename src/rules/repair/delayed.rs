@@ -3,7 +3,7 @@
 use uuid::Uuid;
 
 use super::quarantine_record;
-use crate::base::{Decoded, EndpointId, Value};
+use crate::base::{CollectVec, Decoded, EndpointId, Value};
 use crate::model::Delayed;
 use crate::model::delayed::Place;
 use crate::model::delayed::run::read_ids;
@@ -52,7 +52,7 @@ fn repair_row(work: &mut Work<'_>, key: &Key, stamp: u64, record: &Value) -> Ver
         handoff::forget(work, id, side, stamp);
         tombstones::remember(work, id, Removal::Cancelled, work.now);
     }
-    quarantine_record(work, (StoreName::Delayed, key), (record.clone(), 1), bodies.into_iter().collect(), problem)?;
+    quarantine_record(work, (StoreName::Delayed, key), (record.clone(), 1), bodies.into_iter().collect_vec(), problem)?;
     Ok(true)
 }
 

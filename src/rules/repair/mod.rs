@@ -20,7 +20,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Body, EndpointId, Error, ErrorCode, LARGE_BODY, Result, Role, Value};
+use crate::base::{Body, CollectVec, EndpointId, Error, ErrorCode, LARGE_BODY, Result, Role, Value};
 use crate::model::archive::{Archived, body_keys};
 use crate::model::{
     Class, Conversation, DEFAULT, Dropped, ERROR_QUEUE, FailedAt, HeldEntry, Lane, OutgoingEntry, ReadyEntry, Row,
@@ -116,7 +116,7 @@ fn quarantine_at(work: &mut Work<'_>, (store, key): &RecordAddress) -> VerbResul
 fn repair_archived(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let Some(record) = work.get(StoreName::Archive, key.clone())? else { return Ok(true) };
     if let Err(problem) = Archived::read(&record) {
-        let bodies = work.bodies(body_keys(key))?.map(|(_, body)| body).collect();
+        let bodies = work.bodies(body_keys(key))?.map(|(_, body)| body).collect_vec();
         quarantine_record(work, (StoreName::Archive, key), (record, 0), bodies, problem)?;
         work.write(Change::DeleteRange(StoreName::Bodies, body_keys(key)));
         work.write(Change::Delete(StoreName::Archive, key.clone()));

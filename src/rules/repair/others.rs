@@ -1,7 +1,7 @@
 //! Repairs timers, names, group state, dedupe keys and queue records, mostly by rebuilding them from other records.
 
 use super::{Lost, delayed, lost_in, problem_of, raw_row};
-use crate::base::{Body, EndpointId, Value};
+use crate::base::{Body, CollectVec, EndpointId, Value};
 use crate::model::dependency::NODES;
 use crate::model::due::timer_record;
 use crate::model::outcome::OUTCOMES;
@@ -27,7 +27,7 @@ pub(crate) fn repair_timer(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let conversation = work.conversation(id.conversation)?;
     let side = conversation.as_ref().and_then(|conversation| conversation.side(id.role));
     let timer = side.and_then(|side| side.timers.iter().find(|timer| Due::timer(id, timer) == due));
-    let bodies = work.get(StoreName::Bodies, due.body_key())?.into_iter().collect();
+    let bodies = work.get(StoreName::Bodies, due.body_key())?.into_iter().collect_vec();
     work.drop_timer(&due, true);
     let (Some(conversation), Some(timer)) = (&conversation, timer) else {
         // No endpoint has this timer, so the row would do nothing.
@@ -160,7 +160,7 @@ pub(crate) fn repair_dedupe_key(work: &mut Work<'_>, key: &Key) -> VerbResult<bo
         .iter()
         .filter_map(Due::read)
         .filter(|due| due.kind == kind && due.number == u64::from(dedupe_key.queue))
-        .collect();
+        .collect_vec();
     for due in &due {
         work.drop_due(due);
     }

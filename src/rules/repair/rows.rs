@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use super::lanes::cut_out;
 use super::{Lost, NO_BODY, lost_in, problem_of, raw_row, read_key};
-use crate::base::{Body, EndpointId, Role, Value};
+use crate::base::{Body, CollectVec, EndpointId, Role, Value};
 use crate::model::message::{self, ABOVE_ALL_ROWS, count, system};
 use crate::model::{Class, Conversation, Dropped, EndpointRecord, RUN_ROWS, Read, Row, Run, State, System, Unreadable};
 use crate::rules::remote::failing::after_loss;
@@ -337,7 +337,7 @@ impl Rows {
 
     /// Their large bodies, each with its number.
     fn bodies(&self, work: &mut Work<'_>) -> VerbResult<Vec<Value>> {
-        Ok(work.bodies(self.range())?.map(|(key, body)| Value::list(vec![key.item(2), body])).collect())
+        Ok(work.bodies(self.range())?.map(|(key, body)| Value::list(vec![key.item(2), body])).collect_vec())
     }
 
     pub(super) fn lost<'a>(&self, conversation: &'a Conversation, rows: u64) -> Lost<'a> {

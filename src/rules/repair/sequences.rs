@@ -2,6 +2,7 @@
 //! any that is stored, and other contexts may hold unused ones. So each sequence restarts far above the highest found.
 
 use super::number;
+use crate::base::CollectVec;
 use crate::model::delayed::all_messages;
 use crate::model::delayed::run::count_messages;
 use crate::model::dependency::{Location, NODES, Node};
@@ -37,8 +38,8 @@ pub(crate) fn repair(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
         .get_range(StoreName::Queues, Range::all(), None)?
         .iter()
         .filter_map(|record| Queue::from_record(FIRST_QUEUE, record).ok())
-        .collect();
-    let services: Vec<u32> = work.catalog.services.values().map(|service| service.number).collect();
+        .collect_vec();
+    let services: Vec<u32> = work.catalog.services.values().map(|service| service.number).collect_vec();
     let mut order = queues.iter().map(|queue| queue.end_of_orders).max().unwrap_or_default();
     for service in &services {
         let last = last_run(work, Source::Order, Range::prefix(vec![(*service).into()]))?;

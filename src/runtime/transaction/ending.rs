@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::verdicts::check_failures;
 use super::{Phase, Transaction};
-use crate::base::{Error, ErrorCode, Result};
+use crate::base::{CollectVec, Error, ErrorCode, Result};
 use crate::model::history::HTTP_STATUS;
 use crate::model::rows::RowAddress;
 use crate::model::{Counts, Failure, FailureKind, Loss, Recoverability, Recovered, Report};
@@ -32,7 +32,7 @@ impl Transaction {
         let outcome = if verbs.is_empty() {
             Ok(())
         } else {
-            let verbs = state.checks.iter().cloned().chain(verbs).collect();
+            let verbs = state.checks.iter().cloned().chain(verbs).collect_vec();
             let all: Rc<dyn Verb> = Rc::new(Commit { verbs, closings: self.core.gate.closings() });
             let stored = match self.staged.before(&*all).await {
                 Ok(()) => self.store_repaired(all).await,

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{EndpointId, Error, ErrorCode, Map};
+use crate::base::{CollectVec, EndpointId, Error, ErrorCode, Map};
 use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::{Class, RowAddress};
@@ -136,7 +136,7 @@ fn note_enqueued(changes: &ChangeSet, enqueued: &mut Enqueued) {
 fn changed_lanes(changes: &ChangeSet) -> Vec<EndpointId> {
     let changed = changes.changed().map(|(_, cached)| cached);
     let lanes = changed.filter_map(|cached| cached.current.as_ref()).filter(|found| found.lane.is_some());
-    lanes.map(|lane| lane.id_of(ROLE)).collect()
+    lanes.map(|lane| lane.id_of(ROLE)).collect_vec()
 }
 
 /// Makes the next flush look at these lanes, and remove the empty ones.

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::Transaction;
 use crate::base::ids::text;
-use crate::base::{Error, Result, Value};
+use crate::base::{CollectVec, Error, Result, Value};
 use crate::model::delayed::run::read_ids;
 use crate::model::{Failure, Recoverability, Recovered, Report, Rows};
 use crate::rules::consume::Consume;
@@ -31,7 +31,7 @@ pub(super) struct FirstReceive {
 impl FirstReceive {
     pub(super) fn note(&mut self, rows: &[Rows], consumes: &[Consume]) {
         if self.consumes.is_empty() {
-            (self.ids, self.consumes) = (rows.iter().map(|rows| rows.ids.clone()).collect(), consumes.to_vec());
+            (self.ids, self.consumes) = (rows.iter().map(|rows| rows.ids.clone()).collect_vec(), consumes.to_vec());
         }
     }
 
@@ -140,7 +140,7 @@ impl Transaction {
 pub(super) fn check_failures(verbs: &[Rc<dyn Verb>]) -> Result<()> {
     let verdicts = verbs.iter().find_map(|verb| verb.downcast::<Verdicts>());
     let Some(verdicts) = verdicts.filter(|_| verbs.len() > 1) else { return Ok(()) };
-    let further: Vec<_> = consumed(verbs).collect();
+    let further: Vec<_> = consumed(verbs).collect_vec();
     let loses_retry =
         |verb: &Rc<dyn Verb>| verb.downcast::<End>().is_some_and(|end| verdicts.has_retry_in(&end.handle));
     if verdicts.may_repeat_handled_row(&further) || verbs.iter().any(loses_retry) {

@@ -11,6 +11,7 @@ use wasm_bindgen::prelude::*;
 use web_sys::Blob;
 
 use super::super::{Change, Key, ORDER_INDEX_PATH, Range, Source, StoreName};
+use crate::base::CollectVec;
 use crate::base::body::Value;
 use crate::base::browser::parts;
 use crate::base::error::Result;
@@ -88,7 +89,7 @@ impl OwnBlobs {
             }
         }
         let hidden = self.records.drain(..).filter(|record| record.has_stand_in);
-        hidden.map(|Record { store, key, value, .. }| Change::Put(store, key, value)).collect()
+        hidden.map(|Record { store, key, value, .. }| Change::Put(store, key, value)).collect_vec()
     }
 
     fn search(&mut self, store: StoreName) {

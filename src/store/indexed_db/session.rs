@@ -21,6 +21,7 @@ use super::request::Answer;
 use super::sys::Readable;
 use super::transaction::{Completion, Running};
 use super::{keys, stall, sys};
+use crate::base::CollectVec;
 use crate::base::body::Value;
 use crate::base::error::{Error, Result};
 
@@ -353,13 +354,13 @@ fn items(array: JsValue) -> impl DoubleEndedIterator<Item = JsValue> {
 }
 
 fn values(array: JsValue) -> Result<Vec<Value>> {
-    Ok(items(array).map(Value).collect())
+    Ok(items(array).map(Value).collect_vec())
 }
 
 fn values_backward(array: JsValue) -> Result<Vec<Value>> {
-    Ok(items(array).rev().map(Value).collect())
+    Ok(items(array).rev().map(Value).collect_vec())
 }
 
 fn values_of_records(array: JsValue) -> Result<Vec<Value>> {
-    Ok(items(array).map(sys::record_value).map(Value).collect())
+    Ok(items(array).map(sys::record_value).map(Value).collect_vec())
 }

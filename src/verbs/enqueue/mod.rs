@@ -9,7 +9,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use self::store::Mode;
-use crate::base::{Error, Instant, Means, Result};
+use crate::base::{CollectVec, Error, Instant, Means, Result};
 use crate::context::Context;
 use crate::model::dependency::MAX_DEPENDENCIES;
 use crate::model::expiry::check_time_to_live;
@@ -290,7 +290,7 @@ impl Enqueue {
         let lane = |key| Lane { service, priority, key };
         let Some(first) = self.messages.first() else { return Vec::new() };
         if self.options.ordered {
-            return vec![(lane(self.key()), self.messages.iter().collect())];
+            return vec![(lane(self.key()), self.messages.iter().collect_vec())];
         }
         let start = slot_of(first);
         let mut shares: Vec<Share<'_>> = Vec::new();

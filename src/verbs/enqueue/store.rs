@@ -8,6 +8,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::{DEDUPE_WINDOW, Enqueue, Enqueued, Share, slot_of};
+use crate::base::CollectVec;
 use crate::base::ids::text;
 use crate::model::dependency::{Location, Node, Wait};
 use crate::model::lane::{ROLE, UNORDERED_LANES};
@@ -188,9 +189,9 @@ impl Enqueue {
     ) -> VerbResult<Enqueued> {
         let (now, expires) = (work.now, work.now + self.time_left(queue));
         for (lane, messages) in shares {
-            let nodes = messages.iter().filter_map(|message| self.node_of(message.id, queue, links)).collect();
+            let nodes = messages.iter().filter_map(|message| self.node_of(message.id, queue, links)).collect_vec();
             let rows = messages.into_iter().map(|message| Row { expires, ..row(now, DEFAULT.into(), message) });
-            arrival::arrive(work, (&lane, service), rows.collect(), nodes)?;
+            arrival::arrive(work, (&lane, service), rows.collect_vec(), nodes)?;
         }
         Ok(Enqueued::Now)
     }
@@ -219,9 +220,13 @@ impl Enqueue {
         // Unordered messages are grouped by lane, so that each lane's are stored together.
         let all = || self.messages.iter().enumerate();
         let of_slot = |slot| all().filter(move |(_, message)| slot_of(message) % UNORDERED_LANES == slot);
-        let messages: Vec<(usize, &OutgoingMessage)> =
-            if self.options.ordered { all().collect() } else { (0..UNORDERED_LANES).flat_map(of_slot).collect() };
-        let lanes = messages.iter().map(|(_, message)| (lane(message), Rc::clone(&message_type), *message)).collect();
+        let messages: Vec<(usize, &OutgoingMessage)> = if self.options.ordered {
+            all().collect_vec()
+        } else {
+            (0..UNORDERED_LANES).flat_map(of_slot).collect_vec()
+        };
+        let lanes =
+            messages.iter().map(|(_, message)| (lane(message), Rc::clone(&message_type), *message)).collect_vec();
         let stored = schedule(work, when, dedupe.map(|key| &key.id), lanes)?;
         let mut ids = stored.clone();
         for ((index, _), id) in messages.into_iter().zip(stored) {
@@ -235,7 +240,7 @@ impl Enqueue {
     /// A running message can't be removed before its attempt ends, so its lane notes what replaces it.
     fn replace_running(&self, work: &mut Work<'_>, running: &[Conversation], enqueued: &Enqueued) -> VerbResult<()> {
         for lane in running {
-            let own: Vec<Uuid> = self.messages.iter().map(|message| message.id).collect();
+            let own: Vec<Uuid> = self.messages.iter().map(|message| message.id).collect_vec();
             replaced::note(work, lane, if let Enqueued::Later(ids) = enqueued { ids } else { &own })?;
         }
         Ok(())

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::{PAGE, Part, Scope, after_key, event, page};
+use crate::base::CollectVec;
 use crate::base::ids::text;
 use crate::model::delayed::run::Run;
 use crate::model::lane::ROLE;
@@ -59,14 +60,14 @@ pub(crate) fn remove_key(work: &mut Work<'_>, scope: &Scope<'_>, key: &Rc<str>) 
     let (stored, mut found) = (names.and(stored)?, found?);
     found.retain(|lane| scope.has_failed(lane) || lane.side(ROLE).is_some_and(|side| side.service == scope.service));
     let (rows, mut delayed) = (lanes(work, scope, &found)?, 0);
-    let mut left = by_key::read_all(work, &found.iter().map(|lane| lane.number).collect::<Vec<_>>())?;
+    let mut left = by_key::read_all(work, &found.iter().map(|lane| lane.number).collect_vec())?;
     left.retain(|lane| lane.enqueued_to() == Some(scope.queue) && lane.side(ROLE).is_some_and(|it| it.has_pending()));
     if !scope.has(PendingState::Delayed) {
         return Ok(Removed { rows, delayed, left });
     }
     let own = work.changes.delayed.values().filter_map(|shift| shift.to.as_ref());
     let own = own.filter(|delayed| delayed.to.queue_and_key() == Some((scope.queue, Some(key))));
-    for id in own.map(|delayed| text(delayed.id)).collect::<Vec<_>>() {
+    for id in own.map(|delayed| text(delayed.id)).collect_vec() {
         delayed += u64::from(Cancel { id }.run(work)?);
     }
     delayed += delayed_runs(work, &stored)? + custom(work, scope, Some(key))?;
@@ -259,7 +260,7 @@ fn all_ready(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Ver
     let queue = work.look_up(|catalog| catalog.queue(scope.queue))?.number;
     let (keys, last) = page(work, StoreName::Turns, &after_key(ReadyEntry::of_queue(queue), after), PAGE)?;
     let sides = keys.iter().filter_map(|key| ready_index::side_of(&Key::from_value(key)?));
-    let mut found = by_key::read_all(work, &sides.map(|side| side.conversation).collect::<Vec<_>>())?;
+    let mut found = by_key::read_all(work, &sides.map(|side| side.conversation).collect_vec())?;
     found.retain(|lane| lane.side(ROLE).is_some_and(|side| side.service == scope.service));
     Ok((cancel_lanes(work, scope, &found)?, last))
 }
@@ -270,8 +271,10 @@ fn all_lanes(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Ver
         Some(numbers) => (by_key::read_all(work, &numbers)?, None),
         None => scope.lanes(work, after)?,
     };
-    let found: Vec<_> =
-        found.into_iter().filter(|lane| lane.side(ROLE).is_some_and(|side| side.service == scope.service)).collect();
+    let found: Vec<_> = found
+        .into_iter()
+        .filter(|lane| lane.side(ROLE).is_some_and(|side| side.service == scope.service))
+        .collect_vec();
     Ok((cancel_lanes(work, scope, &found)?, last))
 }
 

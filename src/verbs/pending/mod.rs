@@ -15,7 +15,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
-use crate::base::{Instant, Value};
+use crate::base::{CollectVec, Instant, Value};
 use crate::context::Context;
 use crate::model::lane::{named, names_of};
 use crate::model::{Class, Conversation, PendingFilter, PendingState, Retry, RowAddress, failure_lookup};
@@ -141,7 +141,7 @@ impl<'a> Scope<'a> {
     fn failed(&self, work: &mut Work<'_>, after: Option<&Key>) -> VerbResult<(Vec<Conversation>, Option<Key>)> {
         let own = failure_lookup::of_source(Key::Text(Rc::clone(self.queue)));
         let (keys, last) = page(work, StoreName::Members, &after_key(own, after), PAGE)?;
-        let numbers: Vec<u64> = keys.iter().filter_map(failure_lookup::conversation).collect();
+        let numbers: Vec<u64> = keys.iter().filter_map(failure_lookup::conversation).collect_vec();
         Ok((by_key::read_all(work, &numbers)?, last))
     }
 }

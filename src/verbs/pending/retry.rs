@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use super::{PAGE, Part, Scope, after_key, page};
-use crate::base::{EndpointId, Role};
+use crate::base::{CollectVec, EndpointId, Role};
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Due, PendingState, Retry, RowAddress};
 use crate::rules::dependencies::release;
@@ -18,7 +18,7 @@ pub(super) const PARTS: [Part; 3] = [all_dependents, all_failed, all_waiting];
 
 pub(super) fn key(work: &mut Work<'_>, scope: &Scope<'_>, key: &Rc<str>) -> VerbResult<u64> {
     let lanes = by_key::lanes(work, Some(scope.service), key)?;
-    let sides: Vec<EndpointId> = lanes.iter().map(|lane| lane.id_of(ROLE)).collect();
+    let sides: Vec<EndpointId> = lanes.iter().map(|lane| lane.id_of(ROLE)).collect_vec();
     Ok(dependents(work, scope, &lanes, lane_rows::ALL)?
         + give_back(work, scope, lanes)?
         + resume::retry_now(work, &sides, &|retry, queue| scope.has_waiting(retry, queue))?)
@@ -92,11 +92,11 @@ fn all_waiting(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> V
     let (sides, last): (Vec<EndpointId>, _) = match own {
         Some(numbers) => {
             let both = |conversation| [Role::Initiator, Role::Target].map(|role| EndpointId { conversation, role });
-            (numbers.into_iter().flat_map(both).collect(), None)
+            (numbers.into_iter().flat_map(both).collect_vec(), None)
         }
         None => {
             let (keys, last) = page(work, StoreName::Due, &after_key(Range::all(), after), PAGE)?;
-            (keys.iter().filter_map(Due::waiting).collect(), last)
+            (keys.iter().filter_map(Due::waiting).collect_vec(), last)
         }
     };
     Ok((resume::retry_now(work, &sides, &|retry, queue| scope.has_waiting(retry, queue))?, last))

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::vec;
 
-use crate::base::{Result, Value};
+use crate::base::{CollectVec, Result, Value};
 use crate::model::RowQuery;
 use crate::model::archive::{Archived, PART_IN_KEY, lookups_of, target};
 use crate::model::message::count;
@@ -35,7 +35,7 @@ impl<'a> Records<'a> {
         let mut stamps = None;
         if let Some(name) = name_in(filter) {
             let lookups = tx.get_keys(StoreName::Archive, &lookups_of(name), Some(LOOKUPS)).await?;
-            let mut found: Vec<Range> = lookups.iter().filter_map(records_of).collect();
+            let mut found: Vec<Range> = lookups.iter().filter_map(records_of).collect_vec();
             if direction == Direction::Forward {
                 found.reverse();
             }
@@ -96,7 +96,7 @@ impl<'a> Records<'a> {
 
 /// The bound of the keys that a walk meets after this one.
 pub(super) fn behind(key: &[f64]) -> Bound {
-    Bound::Excluding(Key::List(key.iter().copied().map(Key::Number).collect()))
+    Bound::Excluding(Key::List(key.iter().copied().map(Key::Number).collect_vec()))
 }
 
 /// The keys of the records that a lookup leads to.

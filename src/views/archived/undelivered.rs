@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use super::records::{LOOKUPS, name_in, records_of};
-use crate::base::{Map, Result, sort};
+use crate::base::{CollectVec, Map, Result, sort};
 use crate::model::archive::{Archived, lookups_of_undelivered};
 use crate::model::message::count;
 use crate::model::{RowQuery, Status};
@@ -70,7 +70,7 @@ impl<'a> Undelivered<'a> {
         }
         let own = lookups_of_undelivered(Some(handle));
         match &self.all_lookups {
-            Some(all) => Ok(all.iter().filter(|lookup| own.contains(lookup)).cloned().collect()),
+            Some(all) => Ok(all.iter().filter(|lookup| own.contains(lookup)).cloned().collect_vec()),
             None => self.tx.get_keys(StoreName::Archive, &own, None).await,
         }
     }
