@@ -262,7 +262,7 @@ bench-rust: build ## a Rust handler beside a JavaScript one, and a Rust app besi
 	@.ci/tools npm-js wasm-target bindgen chromium firefox
 	cargo build --locked --package bench-rust --profile npm --target $(WASM32)
 	$(BINDGEN) $(TARGET)/$(WASM32)/npm/bench_rust.wasm bench/rust/dist
-	node bench/run.mjs $(addprefix --line rust-,one-key keys keys-8 unordered-8 app)
+	node bench/run.mjs $(addprefix --line rust-,one-key keys keys-8 unordered-8 app saga-waits saga-signals series-begin series-again staged-keys staged-sends staged-cancels)
 
 GROWTH := due-of-many next-of-many open-with-many growth-messages growth-delayed growth-retained growth-conversations
 bench-growth: build ## the lines about growth with 1 000 000 of each kind, in 15 minutes or more

@@ -2,6 +2,7 @@
 
 #![cfg(target_arch = "wasm32")]
 
+mod level;
 mod live_app;
 
 use futures_channel::mpsc;
