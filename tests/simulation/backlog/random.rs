@@ -2,6 +2,7 @@
 //! die, freeze and meet storage faults.
 
 use std::cell::RefCell;
+use std::fmt::Display;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
@@ -47,6 +48,11 @@ async fn handle(tab: Rc<Tab>, _: usize, tx: Rc<Transaction>) -> bool {
     true
 }
 
+/// No fault is planned before the disturbances or after them.
+fn unsound(error: impl Display) -> Violation {
+    Violation { kind: Kind::Unsound, text: error.to_string() }
+}
+
 fn max_readers(tab: &Tab) -> u32 {
     if tab.id.is_multiple_of(3) { 3 } else { 1 }
 }
@@ -59,7 +65,7 @@ impl Run {
         for number in 0..MESSAGES {
             let is_single = world.below(2) >= shared_keys;
             let key = if is_single { format!("own-{number}") } else { format!("shared-{}", world.below(20)) };
-            world.run(first.id, Rc::clone(&first).enqueue(key, 5.0))?.expect("it is stored");
+            world.run(first.id, Rc::clone(&first).enqueue(key, 5.0))?.map_err(unsound)?;
             self.single.extend(is_single.then_some(number));
         }
         first.activate(1, handle);
@@ -136,14 +142,14 @@ impl Run {
         let last = world.open_tab()?;
         last.activate(1, handle);
         let started = world.now();
-        while !world.run(last.id, Rc::clone(&last).pending())?.expect("it is read").is_empty() {
+        while !world.run(last.id, Rc::clone(&last).pending())?.map_err(unsound)?.is_empty() {
             if world.now() > started + 3_600_000.0 {
                 return Err(Violation { kind: Kind::Hangs, text: "the queue never empties".into() });
             }
             world.run(last.id, last.sleep(10_000.0))?;
         }
         let store = world.store.clone();
-        let problems = world.run(last.id, async move { audit(&store).await })?.expect("it is read");
+        let problems = world.run(last.id, async move { audit(&store).await })?.map_err(unsound)?;
         if !problems.is_empty() {
             return Err(Violation { kind: Kind::Unsound, text: problems.join("\n") });
         }
