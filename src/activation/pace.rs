@@ -29,6 +29,11 @@ impl Pace {
         self.wait.update(|wait| wait.saturating_sub(1));
     }
 
+    /// The next message was of the same key. A lookahead would stop at such a one, since it keeps the queue's order.
+    pub(super) fn note_same_key(&self) {
+        self.wait.update(|wait| wait.max(2));
+    }
+
     /// Whether a handler has left no time for another tab to commit a call and answer it.
     pub(super) fn is_quick(&self, handling: f64) -> bool {
         let commit = self.commit.get();

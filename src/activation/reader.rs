@@ -151,9 +151,13 @@ impl Activation {
             self.release_group(&call.rows).await;
             let Ending::Successor(next) = ending else { break };
             let group = |call: &Call| call.rows.first().map(|rows| Rc::clone(&rows.group_id));
+            let keeps_group = group(&next) == group(&call);
+            if keeps_group {
+                self.pace.note_same_key();
+            }
             self.dispatch(if self.is_restricted() {
                 Event::Recheck
-            } else if group(&next) == group(&call) {
+            } else if keeps_group {
                 Event::ReaderKeptGroup
             } else {
                 Event::Activity(Activity::Work)

@@ -56,6 +56,17 @@ fn quick_handlers_share_their_storage_transactions() {
 }
 
 #[test]
+fn keys_whose_messages_follow_each_other_cost_no_attempt_to_look_ahead() {
+    with_backlog((0..100).map(|number| number / 5), |world, [tab, _]| {
+        tab.faults.reset_counts();
+        tab.activate(1, async |_, _, _| true);
+        commit(world, 100);
+        let transactions = tab.faults.calls(Operation::Begin);
+        assert!(transactions <= 105, "{transactions} storage transactions");
+    });
+}
+
+#[test]
 fn further_readers_start_when_a_handler_turns_slow() {
     with_backlog(0..60, |world, [tab, _]| {
         tab.activate(3, async |tab, message, _| {
