@@ -287,7 +287,7 @@ export class PocketBroker extends Target implements Broker {
     this.#core.hints.updatePollError(notice);
     for (const { attempt } of this.#open) attempt?.notify(notice.queues);
     for (const { reason, message } of notice.dropped) this.#reporter.dropped(reason, message);
-    this.#outcomes.changed(notice.queues);
+    this.#outcomes.changed(notice.queues, notice.subjects);
     announce(this, notice);
     this.#routes.servicesChanged();
   }

@@ -11,9 +11,9 @@ import { resultOf } from "../../shared/indexed-db.js";
 import { openExisting } from "../../shared/opening.js";
 import { POLL, type Waiter, waitFor } from "./wait-for.js";
 import { fetchDatabase } from "../../shared/databases.js";
-import type { EarlyOutcome } from "../hooks/hooks.js";
+import type { EarlyOutcome, Particulars } from "../hooks/hooks.js";
 
-/** So many calls are all woken by each change. For more, the watcher reads which messages have ended, and wakes only their calls. */
+/** So many calls are all woken by a change that names one of them. For more, the watcher reads which messages have ended, and wakes only their calls. */
 const FEW = 4;
 /** Milliseconds between two such reads, which would otherwise follow every commit of a busy queue. */
 const PACE = 50;
@@ -76,8 +76,12 @@ export class OutcomeWaits {
     });
   }
 
-  changed(queues: readonly string[]): void {
-    for (const queue of queues) this.#watchers.get(queue)?.news.abort();
+  changed(queues: readonly string[], subjects: Particulars["subjects"]): void {
+    const isNamed = ({ messageId }: Call): boolean => subjects?.includes(messageId) ?? true;
+    for (const queue of queues) {
+      const watcher = this.#watchers.get(queue);
+      if (watcher && (watcher.calls.size > FEW || [...watcher.calls].some(isNamed))) watcher.news.abort();
+    }
   }
 
   /** The next read of each call rejects. */

@@ -127,6 +127,18 @@ test("a wait for an unknown id ends with its timeout, its signal, the end of kee
   h.equal(await closed, "Closed");
 });
 
+test("a waiting call reads nothing for the commits of other messages", async (h, _, t) => {
+  const broker = await t.open();
+  const ids = await broker.enqueueMany("notes", Array(30).fill(0));
+  h.stopTimers();
+  const { transactions } = h.spy();
+  const last = broker.outcome("notes", ids.at(-1));
+  for (const _id of ids) await broker.receive("notes", { top: 1 });
+  await last;
+  const reads = transactions.filter(({ mode }) => mode === "readonly").length;
+  h.ok(reads <= 4, `${reads} reads`);
+});
+
 test("100 waiting calls cost a few reads each, not one for every commit", async (h, _, t) => {
   const broker = await t.open();
   const bodies = Array.from({ length: 100 }, (_, index) => index);
