@@ -124,7 +124,10 @@ export interface PendingMessage<B = unknown> {
   progress: Progress | null;
   /** The id of the message that has to finish first: the first of its key, or one of its `after`. Otherwise null. */
   blockedBy: MessageId | null;
-  /** With `replay`: the server may have applied it, so a retry keeps its idempotency key. With another handler: that has been called. True while it is running. */
+  /**
+   * With `replay`: the server may have applied it, so a retry keeps its idempotency key. With another handler: that may have been called. True while it is running.
+   * Quick calls share a commit, so in another tab or after a crash it is also true for up to 64 messages that were next.
+   */
   mayBeApplied: boolean;
   /** Attempts that have failed. `RetryLater` and the retries of `replay` are not counted. */
   attempts: number;
