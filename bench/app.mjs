@@ -87,4 +87,6 @@ const line = (id, title, ours, storages) => ({
 
 const TITLE = "an app with five queues and three live values sends a backlog in two tabs";
 export const LINES = [line("app", TITLE, OURS, perBuild(brokerStorage))];
-export const RUST_LINES = [line("rust-app", `${TITLE}, in Rust`, "Rust", { Rust: brokerStorage(BUILDS[OURS]) })];
+const STORAGE = brokerStorage(BUILDS[OURS]);
+// Dexie's time differs much between runs, so the two languages can be compared only in the same rounds.
+export const RUST_LINES = [line("rust-app", `${TITLE}, in Rust`, "Rust", { Rust: STORAGE, [OURS]: STORAGE })];
