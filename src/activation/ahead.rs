@@ -26,6 +26,8 @@ pub(super) struct Ahead {
     /// How many lanes it has asked for, and how many more it may hand out.
     lanes: Cell<usize>,
     left: Cell<usize>,
+    /// When its first call was ready.
+    began: Cell<Instant>,
     /// The commits of all of its calls but the last.
     commits: RefCell<Vec<oneshot::Receiver<Settled>>>,
     /// The result of [`Lookahead::gone`].
@@ -103,7 +105,8 @@ impl Activation {
         is_quick: bool,
     ) -> Option<Successor<'a>> {
         if ahead.lanes.get() > 0 {
-            self.pace.note_lookahead(ahead.lanes.take(), ahead.commits.borrow().len() + 1);
+            let calls = ahead.commits.borrow().len() + 1;
+            self.pace.note_lookahead(ahead.lanes.take(), calls, self.real_time() - ahead.began.get());
         }
         let is_needless =
             is_quick && self.lookahead.borrow().strong_count() > 0 && ahead.lookahead.borrow().strong_count() == 0;
@@ -124,8 +127,9 @@ impl Activation {
             let first = self.next_call(Some(lookahead), ahead).await;
             if first.is_some() {
                 ahead.lanes.set(lanes);
+                ahead.began.set(self.real_time());
             } else {
-                self.pace.note_lookahead(lanes, 0);
+                self.pace.note_lookahead(lanes, 0, 0.0);
             }
             first
         }))
