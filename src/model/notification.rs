@@ -12,8 +12,9 @@ use crate::model::failure::{FailedCall, Recovered, Thrown};
 /// The most states that are published in one task. Each becomes an event, and `cancel` may end thousands of lanes.
 pub(crate) const STATES: usize = 1_024;
 
-/// The most subjects of a notification. With more, it concerns everything in its queues.
-const SUBJECTS: usize = 512;
+/// The most subjects of a notification. With more, it concerns everything in its queues. A commit of the poller must fit,
+/// or each would wake all calls that wait for the runs of a saga.
+const SUBJECTS: usize = 2_048;
 
 /// What a commit changed. Every open broker of the origin receives it once.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -1,6 +1,7 @@
 //! What a saga asks of the storage.
 
 use futures_util::FutureExt;
+use futures_util::future::try_join_all;
 use pocket_broker::Live;
 use pocket_broker::engine::error::Error;
 use pocket_broker::engine::store::{Fault, Operation, StoreName};
@@ -146,6 +147,20 @@ async fn a_healthy_run_wakes_no_watch_of_a_list_that_it_never_enters(world: &Wor
         assert_eq!(news(world, watch).await, None);
     }
     assert_eq!([StoreName::Members, StoreName::Messages].map(|store| world.faults.reads_of(store)), [0, 0]);
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn many_timeouts_at_once_wake_no_call_that_they_do_not_concern(world: &World) -> Result<()> {
+    let saga = world.steps(&world.tab().await?, &["a"]).wait_for(TIP).timeout(secs(1)).otherwise(0).await?;
+    try_join_all((0..300).map(|id| saga.start(id, &()).into_future())).await?;
+    let mut watch = saga.watch_list(RunState::Stuck);
+    watch.next().await.unwrap()?;
+    world.clock.advance(secs(1)).await;
+    assert_eq!(saga.list().state(RunState::Done).await?.len(), 300);
+    world.faults.reset_counts();
+    assert_eq!(news(world, &mut watch).await, None);
+    assert_eq!(world.faults.calls(Operation::Begin), 0);
     Ok(())
 }
 
