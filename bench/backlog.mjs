@@ -161,7 +161,7 @@ const JOBS = [
     id: "list",
     title: "list all pending messages",
     against: "Dexie's toArray",
-    goal: 0.25,
+    goal: { chromium: 0.5, firefox: 0.3 },
     floor: { chromium: 0.11, firefox: 0.08 },
     side: (kind, size) =>
       lasting(kind, size, (outbox) => ({

@@ -191,7 +191,7 @@ export const LINES = [
     id: "handle-keys-safe",
     title: "handle a key per message with one reader, safe from other tabs and crashes",
     against: "a Dexie loop with a Web Lock per key and a stored attempt count",
-    floor: 0.28,
+    floor: 0.9,
     run: againstDexie(handleSafely),
   },
   {

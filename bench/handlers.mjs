@@ -187,9 +187,8 @@ export const LINES = [
     readers: 1,
     options: ownKey,
     operations: 100,
-    step: (probe) => probe.handleKey(),
-    goal: 0.7,
-    floor: { chromium: 0.2, firefox: 0.33 },
+    goal: 1.5,
+    floor: 0.9,
   }),
   line({
     id: "handle-keys-8",
@@ -197,8 +196,8 @@ export const LINES = [
     readers: 8,
     options: ownKey,
     operations: 200,
-    goal: { chromium: 0.65, firefox: 0.9 },
-    floor: { chromium: 0.32, firefox: 0.44 },
+    goal: 1,
+    floor: 0.6,
   }),
   line({
     id: "handle-unordered-8",
