@@ -6,7 +6,7 @@ const both = (place) => [`${place} 1`, `${place} 2`];
 const PLACES = {
   send: ["done ready"],
   enqueue: both("done ready"),
-  burst: Array.from({ length: 20 }, (_, index) => `quick received ${10 + index}`),
+  burst: Array.from({ length: 200 }, (_, index) => `quick received ${100 + index}`),
   large: ["done ready"],
   unread: ["unread ready"],
   poison: ["error ready"],
@@ -21,6 +21,7 @@ const PLACES = {
   abort: [],
 };
 const KINDS = Object.keys(PLACES);
+const IN_TURN = KINDS.filter((kind) => kind !== "burst");
 /** One sender's jobs of these kinds share a conversation or a lane. */
 const ORDERED = ["send", "enqueue", "large", "unread", "transmit"];
 
@@ -36,9 +37,9 @@ export class Ledger {
   /** By id. `outcome` is "accepted", "rejected" or "unknown": the sender died, or the broker said that it cannot tell. */
   jobs = [];
 
-  add(by) {
+  add(by, kind = IN_TURN[this.jobs.length % IN_TURN.length]) {
     const id = this.jobs.length;
-    this.jobs.push({ body: { id, by, kind: KINDS[id % KINDS.length] }, outcome: "unknown" });
+    this.jobs.push({ body: { id, by, kind }, outcome: "unknown" });
     return this.jobs[id];
   }
 

@@ -49,7 +49,6 @@ for (const browser of browsers) {
       state = await torture.run(kills);
       assert.deepEqual(ledger.audit(state), []);
       checkTheAudit(ledger, state);
-      assert.ok(ledger.jobs.some(({ ahead }) => ahead > 0), "no reader has taken messages ahead");
       assert.ok(state.repeats > 0, "no request was repeated, so nothing shows that the server acts once");
     } catch (error) {
       // No seed could repeat the timing of a kill, so the evidence is kept instead.

@@ -30,6 +30,8 @@ export class Torture {
   #problems = [];
   #contexts = acceptContexts({ joined: (context) => this.#employ(context), report: (problem) => this.#problems.push(problem) });
   #isSending = true;
+  /** The senders wait for it. */
+  #quiet;
   #pid;
   /** The renderers of the home page and of the browser's own interface. */
   #spared;
@@ -54,8 +56,10 @@ export class Torture {
         await this.#openTabs();
         // Some kills hit while the brokers are still opening, or recovering from the previous kill.
         if (count % 4 !== 0 || target === "network") await this.#progress();
-        await pause(randomInt(500));
+        if (count % 4 === 1) await this.#beginBurst();
+        else await pause(randomInt(500));
         const victims = await targets[target].call(this);
+        this.#quiet?.resolve();
         console.log(`${this.#name} ${count}/${kills}: killed ${target} ${victims}; ${this.ledger.count("accepted")} jobs accepted; ${Date.now() - began} ms`);
       }
       await this.#openTabs();
@@ -105,9 +109,9 @@ export class Torture {
     return (await Promise.all(this.#working.map(async (context) => `${context}: ${await stageOf(context)}`))).join("\n");
   }
 
-  async #ask(context, command) {
+  async #ask(context, command, argument) {
     let answer;
-    context.call(command).then((value) => { answer = { value }; });
+    context.call(command, argument).then((value) => { answer = { value }; });
     await this.#until(`${context.name} to answer ${command}`, () => answer);
     return answer.value;
   }
@@ -121,9 +125,10 @@ export class Torture {
     if (instanceId !== this.#instanceId) this.#problems.push(`${context.name} found a new database: the old one is lost`);
     await Promise.all(SENDERS.map(async (sender) => {
       while (this.#isSending) {
+        await this.#quiet?.promise;
         const job = this.ledger.add(`${context.name}${sender}`);
-        const { outcome, error, needsReload, handled, ahead } = await context.call("perform", job.body);
-        Object.assign(job, { outcome, error, ahead });
+        const { outcome, error, needsReload, handled } = await context.call("perform", job.body);
+        Object.assign(job, { outcome, error });
         context.handled = handled;
         if (outcome === "accepted") context.accepted += 1;
         else if (!context.mayFail || !/^Storage(Lost|Unavailable):/.test(error)) this.#problems.push(`a job failed: ${JSON.stringify(job)}`);
@@ -180,6 +185,18 @@ export class Torture {
     }
     await this.#until("a transmission", () => this.#effects.length > effects);
     for (const context of this.#working) await this.#awaitRelay(context);
+  }
+
+  /** Resolves once a reader works through a backlog of many keys. Other calls would keep it from taking messages ahead, so the senders pause. */
+  async #beginBurst() {
+    this.#quiet = Promise.withResolvers();
+    const [tab] = this.#contexts.living("tab");
+    await this.#awaitEmptyBacklog(tab);
+    let isAhead = false;
+    for (const context of this.#working) context.call("nextAhead").then(() => { isAhead = true; });
+    const job = this.ledger.add(tab.name, "burst");
+    job.outcome = (await this.#ask(tab, "perform", job.body)).outcome;
+    await this.#until("a reader to take messages ahead", () => isAhead);
   }
 
   /** One working relay would empty the staging store, so each is asked for a pass of its own. */
@@ -243,17 +260,21 @@ export class Torture {
     return `${family[0]} (${family.length} processes)`;
   }
 
-  /** Nothing calls `poll` or `transmit`: the brokers have to finish their work unaided. */
-  async #finish() {
-    this.#isSending = false;
-    await this.#until("the last jobs", () => this.#working.every(({ isFinished }) => isFinished));
-    const [tab] = this.#contexts.living("tab");
+  async #awaitEmptyBacklog(tab) {
     let backlog;
     await this.#until("an empty backlog", async () => {
       await pause(200);
       backlog = await this.#ask(tab, "backlog");
       return Object.values(backlog).every((count) => count === 0);
     }).catch((error) => { throw new Error(`${error.message}\nbacklog: ${JSON.stringify(backlog)}`); });
+  }
+
+  /** Nothing calls `poll` or `transmit`: the brokers have to finish their work unaided. */
+  async #finish() {
+    this.#isSending = false;
+    await this.#until("the last jobs", () => this.#working.every(({ isFinished }) => isFinished));
+    const [tab] = this.#contexts.living("tab");
+    await this.#awaitEmptyBacklog(tab);
     const state = await this.#ask(tab, "inspect");
     for (const context of this.#working) await this.#ask(context, "ping"); // Collects their last problems.
     return { ...state, messages: [...state.messages, ...this.#effects], repeats: this.#requests - this.#effects.length };

@@ -11,8 +11,9 @@ let broker;
 let application;
 let relay;
 let handled = 0;
-/** The calls that have followed another without a storage transaction in between, so their messages were taken ahead. */
-let ahead = 0;
+/** Runs when a call follows another without a storage transaction in between, so its message was taken ahead. */
+let onAhead = () => {};
+const nextAhead = () => new Promise((resolve) => { onAhead = resolve; });
 let followsCall = false;
 const { transaction } = IDBDatabase.prototype;
 IDBDatabase.prototype.transaction = function (...given) {
@@ -36,7 +37,7 @@ const JOBS = {
   send: async (body) => broker.send(await dialog(broker, "unread", "work", body.by), "DEFAULT", body),
   enqueue: (body) => broker.enqueueMany("work", parts(body), { key: body.by }),
   burst: (body) => broker.transaction(async (tx) => {
-    for (let part = 10; part < 30; part += 1) await tx.enqueue("quick", { ...body, part }, { key: `${body.id}.${part}` });
+    for (let part = 100; part < 300; part += 1) await tx.enqueue("quick", { ...body, part }, { key: `${body.id}.${part}` });
   }),
   large: (body) => broker.enqueue("work", { ...body, padding: PADDING }, { key: body.by }),
   unread: (body) => broker.enqueue("unread", body),
@@ -76,7 +77,7 @@ const HANDLERS = {
     },
   },
   quick() {
-    if (followsCall) ahead += 1;
+    if (followsCall) onAhead();
     followsCall = true;
   },
   counter: {
@@ -123,7 +124,7 @@ async function perform(body) {
     // Sending is cheaper than handling, so the backlog would grow without a limit.
     while (await waiting() > 40) await new Promise((resolve) => { setTimeout(resolve, 50); });
     await JOBS[body.kind](body);
-    return { outcome: "accepted", handled, ahead };
+    return { outcome: "accepted", handled };
   } catch (error) {
     const isUnknown = error.code === "StorageLost" && error.details.outcome === "unknown";
     return { outcome: isUnknown ? "unknown" : "rejected", error: describe(error), needsReload: error.details?.needsReload, handled };
