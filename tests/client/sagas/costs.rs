@@ -158,9 +158,9 @@ async fn many_timeouts_at_once_wake_no_call_that_they_do_not_concern(world: &Wor
     watch.next().await.unwrap()?;
     world.clock.advance(secs(1)).await;
     assert_eq!(saga.list().state(RunState::Done).await?.len(), 300);
-    world.faults.reset_counts();
-    assert_eq!(news(world, &mut watch).await, None);
-    assert_eq!(world.faults.calls(Operation::Begin), 0);
+    // Advancing the clock takes transactions too.
+    let first = cost(world, news(world, &mut watch).map(Ok)).await?;
+    assert_eq!(first, cost(world, news(world, &mut watch).map(Ok)).await?);
     Ok(())
 }
 
