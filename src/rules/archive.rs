@@ -149,7 +149,8 @@ pub(crate) fn put(work: &mut Work<'_>, origin: &Origin, stretches: &[Stretch], t
     // A whole number, so that `expire` finds it again from the due time.
     let at = work.now.floor();
     let stamp = work.claim(Number::Stamp, 1)?;
-    let (origin, mut total) = (Rc::new(origin.clone()), 0);
+    let origin = Rc::new(origin.clone());
+    let mut total = 0;
     for (part, stretch) in (0..).zip(stretches) {
         let Stretch { run, from, to, .. } = stretch;
         let rows = count(to.saturating_sub(*from));
@@ -170,7 +171,9 @@ pub(crate) fn put(work: &mut Work<'_>, origin: &Origin, stretches: &[Stretch], t
             }
         }
         if !work.is_dry_run() {
-            let (catalog, origin, stretch) = (Rc::clone(&work.catalog), Rc::clone(&origin), stretch.clone());
+            let catalog = Rc::clone(&work.catalog);
+            let origin = Rc::clone(&origin);
+            let stretch = stretch.clone();
             let record = Box::new(move || {
                 (Key::list(key.map(Key::Number)), archived(&catalog, &origin, &stretch, key).record())
             });

@@ -196,7 +196,9 @@ impl Attempts {
 
     /// Stores the highest progress in the background. Reports that come meanwhile share the next commit.
     pub(crate) fn progress(&self, core: &Rc<Core>, amount: f64) {
-        let (core, reported, reader) = (Rc::clone(core), Rc::clone(&self.progress), self.reader.get());
+        let core = Rc::clone(core);
+        let reported = Rc::clone(&self.progress);
+        let reader = self.reader.get();
         if !reported.is_needed.get() || !amount.is_finite() || amount <= reported.highest.get() {
             return;
         }

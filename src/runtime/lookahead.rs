@@ -68,7 +68,10 @@ impl Lookahead {
 
     /// False: the reader has to take one message at a time.
     pub(crate) async fn take_cover(&self) -> bool {
-        let Some(cover) = cover_of(self.reader()).filter(|_| !self.core.is_yielding(&self.queue)) else { return false };
+        if self.core.is_yielding(&self.queue) {
+            return false;
+        }
+        let Some(cover) = cover_of(self.reader()) else { return false };
         self.core.locks.take_cover(&cover, self.number).await
     }
 
@@ -90,7 +93,10 @@ impl Lookahead {
         let taken: Vec<Received> = ran.ok().and_then(|ran| typed(ran.output).ok()).unwrap_or_default();
         let firsts = taken.iter().filter_map(|received| received.consumes.first());
         let groups: Vec<_> = firsts.map(|first| Rc::clone(&first.group)).collect_vec();
-        let Some(cover) = cover_of(self.reader()).filter(|_| !groups.is_empty()) else { return 0 };
+        if groups.is_empty() {
+            return 0;
+        }
+        let Some(cover) = cover_of(self.reader()) else { return 0 };
         let usable = core.locks.count_uncontested(&cover, &groups).await;
         self.left.replace(taken.into());
         (core.host.spawn)(Box::pin(Rc::clone(self).wind_up(holding)));

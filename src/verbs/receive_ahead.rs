@@ -29,8 +29,9 @@ pub(crate) struct ReceiveAhead {
     pub(crate) after: u64,
     /// The most lanes.
     pub(crate) most: usize,
-    /// Who holds their groups, and the number in their marks.
+    /// The number under which the lanes' groups are locked in this context.
     pub(crate) holder: u64,
+    /// The reader's number, which is stored with each message in flight.
     pub(crate) reader: u64,
     /// The next storage transaction waits for this, so that the commits of all these messages share it.
     pub(crate) handled: Cell<Option<oneshot::Receiver<()>>>,

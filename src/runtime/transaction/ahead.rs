@@ -36,8 +36,10 @@ impl Transaction {
 
     /// If it is still open, it gets the lock of its group, and lets go of the cover.
     pub(crate) fn uncover(&self) {
-        let group = self.cancellable.borrow().first().map(|first| Rc::clone(&first.group));
-        let Some(group) = group.filter(|_| self.is_open()) else { return };
+        if !self.is_open() {
+            return;
+        }
+        let Some(group) = self.cancellable.borrow().first().map(|first| Rc::clone(&first.group)) else { return };
         let Some(ahead) = self.lookahead.take() else { return };
         let core = Rc::clone(&self.core);
         let ended = self.ended.listen();
