@@ -1,11 +1,11 @@
-# Every step of the project. Each installs what it lacks (.ci/tools) and takes no time over what is there. `make help` lists them.
+# Every step of the project. Each installs what it lacks (.ci/tools) and takes no time over what is there. `make help` lists those with ##.
 
 # Not in .SHELLFLAGS, which macOS's make 3.81 ignores.
 SHELL := /bin/bash -euo pipefail
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all soak build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging test-integrations publish-check site docs test-site torture simulate simulate-rust simulate-js bench bench-gates bench-growth bench-uploads lint size clean
+.PHONY: help demo test test-all soak build git-package lint-rust lint-js test-native test-browser test-js test-packaging test-integrations publish-check site docs test-site torture simulate-rust simulate-js bench bench-gates lint size clean
 
 # .ci/tools puts wasm-bindgen-cli into a folder of its own, because the user's other projects may need another version of it.
 CARGO_DIR := $(or $(CARGO_HOME),$(HOME)/.cargo)
@@ -43,43 +43,51 @@ REMAP = --remap-path-prefix=$(CARGO_DIR)=cargo --remap-path-prefix=$(shell PATH=
 
 VERSIONS := node tests/js/support/programs.mjs --versions
 
-help: ## this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+help:
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
+# ONCE=1 checks the first two pages in a headless browser, and exits.
 demo: TOOLS := npm-js $(if $(ONCE),browser)
-demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free one; ONCE=1 checks the first two in a headless browser and exits)
+demo: build ## serve the demo pages (PORT=8080; PORT=0 picks a free one)
 	@.ci/tools $(TOOLS)
 	@PORT="$(PORT)" ONCE="$(ONCE)" node tests/js/support/demo.mjs
 
 INSTALL_EXAMPLE := { [ node_modules/.package-lock.json -nt package.json ] || npm install --include=dev --no-fund --no-audit --loglevel=error; }
 
 .PHONY: inspections
-inspections: build ## build and serve examples/inspections with its Django server (PORT=8082; PORT=0 picks a free one)
+# Build and serve examples/inspections with its Django server (PORT=8082; PORT=0 picks a free one).
+inspections: build
 	@.ci/tools node python
 	@cd examples/inspections && $(INSTALL_EXAMPLE)
 	@PORT="$(PORT)" PYTHON="$(CURDIR)/target/python/bin/python" npm --prefix examples/inspections --silent start
 
 .PHONY: rest-app
-rest-app: build ## build and serve examples/rest-app on json-server (PORT=8083; PORT=0 picks a free one)
+# Build and serve examples/rest-app on json-server (PORT=8083; PORT=0 picks a free one).
+rest-app: build
 	@cd examples/rest-app && $(INSTALL_EXAMPLE)
 	@PORT="$(PORT)" npm --prefix examples/rest-app --silent start
 
 .PHONY: nats
-nats: build ## build and serve examples/nats with nats-server (PORT=8084, and the next port for NATS; PORT=0 picks free ones)
+# Build and serve examples/nats with nats-server (PORT=8084, and the next port for NATS; PORT=0 picks free ones).
+nats: build
 	@.ci/tools nats
 	@cd examples/nats && $(INSTALL_EXAMPLE)
 	@PORT="$(PORT)" npm --prefix examples/nats --silent start
 
-test: ## the quick suite, which CI runs, with the time of each step and a count at the end
+test: ## the quick suite, for each commit
 	@.ci/test
 
-test-all: ## each rule once, with a budget of two hours: the parts that have not yet passed on this commit, or PART=name
+test-all: ## every test, for a release: the parts that have not yet passed on this commit, or PART=name
 	@.ci/test-all $(PART)
 
-soak: ## long runs of seeds, and the tests in every browser and context, for a night: in parts, like test-all
-	@.ci/test-all --soak $(PART)
+# Everything is installed and compiled before the clock starts.
+soak: build audit ## fresh seeds, fuzzing and kills, for MINUTES=30
+	@.ci/tools npm-js chromium firefox webkit cargo-fuzz
+	cargo test --profile optimized --test simulation --no-run
+	cargo fuzz build $(FUZZ)
+	@node .ci/soak.mjs "$(or $(MINUTES),30)"
 
-build: $(MANIFEST) $(DIST) ## the wasm and the npm package, in pkg/
+build: $(MANIFEST) $(DIST) ## build the wasm and the npm package, in pkg/
 
 # The file's age says nothing, because `wasm-pack build` writes it too. The script compares contents, and also restores pkg/README.md.
 .PHONY: always
@@ -109,7 +117,7 @@ compile-engine:
 
 # The crate is compiled and linked on one core, so these get another. A target that needs more tools adds them to TOOLS.
 prepare-tools:
-	@nice -n 19 .ci/tools npm-pkg bindgen $(TOOLS)
+	@MAKEFLAGS= nice -n 19 .ci/tools npm-pkg bindgen $(TOOLS)
 
 $(DIST): $(WASM) $(MANIFEST) $(TS_SOURCES)
 	@.ci/tools npm-pkg
@@ -130,61 +138,63 @@ test-native: export RUSTC_WORKSPACE_WRAPPER := clippy-driver
 test-native: export CLIPPY_ARGS := -Dwarnings
 test-native: export CARGO_TARGET_DIR := $(TARGET)/quick
 endif
-test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: with clippy, fewer seeds, no repeat without locks and no test of growth; ALL_SEEDS=0: fewer seeds; SKIP=text leaves tests out)
+# The rules, the simulations and the doctests, without a browser (QUICK=1: with clippy, and without the repeat with leases, the sabotage and the tests of growth).
+test-native:
 ifeq ($(QUICK),1)
 	@.ci/tools rustfmt-clippy
 	cargo test --no-fail-fast --lib --test client $(patsubst tests/%.rs,--test %,$(wildcard tests/*.rs)) -- --skip ::without_locks --skip cost::growth
 	cargo test --test simulation -- $(SEEDED)
 else
 	@.ci/tools rust
-	ALL_SEEDS=$(or $(ALL_SEEDS),1) cargo test --no-fail-fast --all-targets -- --include-ignored $(SKIP:%=--skip %)
+	cargo test --no-fail-fast --all-targets -- --include-ignored
 endif
-	cargo test --doc -- $(SKIP:%=--skip %)
+	cargo test --doc
 
-simulate: simulate-rust simulate-js ## all simulations, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which prints its trace)
-
-simulate-js: build ## the simulation of the whole package, in Node (QUICK=1: 5 seeds and the pinned ones; JOBS=1 sets the threads; PACKAGE=folder tests another build)
+# The simulation of the whole package, in Node (SEEDS=200 from FROM=1, and the pinned ones; SEED=17 prints its trace).
+simulate-js: build
 	@.ci/tools npm-js
-	SEEDS="$(or $(SEEDS),$(if $(filter 1,$(QUICK)),5,20000))" node tests/js/simulation/run.mjs
+	node tests/js/simulation/run.mjs
 
-simulate-rust: ## the engine's simulations of several tabs, of several brokers, of relays, of dependencies and of sagas
+# The engine's simulations of several tabs, of several brokers, of relays, of dependencies and of sagas (SEEDS=16 from FROM=1).
+simulate-rust:
 	@.ci/tools rust
-	SEEDS="$(or $(SEEDS),20000)" cargo test --profile optimized --test simulation -- $(SEEDED) --nocapture
+	cargo test --profile optimized --test simulation -- $(SEEDED) --nocapture
 
 # Sanitizers need nightly Rust and would add little: the crate has no unsafe code. Overflow checks are on.
-FUZZ := cargo fuzz run --fuzz-dir tests/fuzz --target-dir $(TARGET)/fuzz --sanitizer none $(if $(DEV),--dev)
+FUZZ := --fuzz-dir tests/fuzz --target-dir $(TARGET)/fuzz --sanitizer none $(if $(DEV),--dev)
 .PHONY: fuzz
-fuzz: ## cargo-fuzz on rows, envelopes and verbs, TIME=60 seconds each (ONLY=rows; INPUT=file repeats a failure; DEV=1 builds faster)
+# cargo-fuzz on rows, envelopes and verbs, TIME=60 seconds each (ONLY=rows; INPUT=file repeats a failure; DEV=1 builds faster).
+fuzz:
 	@.ci/tools cargo-fuzz
 	for target in $(or $(ONLY),rows envelopes verbs); do \
-		$(FUZZ) $$target $(INPUT) -- -max_total_time=$(or $(TIME),60) -timeout=20 -max_len=512 -len_control=0; \
+		cargo fuzz run $(FUZZ) $$target $(INPUT) -- -max_total_time=$(or $(TIME),60) -timeout=20 -max_len=512 -len_control=0; \
 	done
 
-test-browser: ## the conformance suite in BROWSER=chromium|firefox|webkit (QUICK=1, CONTEXT=window and FILTER=text narrow it down; STORE=sqlite picks that store of Chromium)
+# The Rust tests on IndexedDB (BROWSER=chromium, CONTEXT=window, FILTER=text).
+test-browser:
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools node wasm-target wasm-bindgen $(or $(BROWSER),chromium)-driver
 	@$(VERSIONS)
 	node .ci/browser.mjs $(or $(BROWSER),chromium) $(CONTEXT)
 
-test-js: build ## the packed package in those of Chromium, Firefox and WebKit that are installed, or in BROWSER (QUICK=1, REPEATS=0, FILES=name, STORE=sqlite and SHARD=1/3 narrow it down)
+test-js: build ## the tests of the package, in the installed browsers (BROWSER=firefox, FILES=name)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js $(or $(BROWSER),browser) --optional nats $(if $(BROWSER),,chromium firefox webkit)
 	@$(VERSIONS)
 	node tests/js/support/run.mjs $(BROWSER)
 
-torture: build ## kill renderers and browsers under load, then audit: KILLS=200 times in each browser, or in BROWSER (STORE=sqlite picks that store of Chromium)
+.PHONY: audit
+audit:
+	@.ci/tools wasm-target bindgen
+	cargo build --example audit --target $(WASM32)
+	$(BINDGEN) $(TARGET)/$(WASM32)/debug/examples/audit.wasm target/audit
+
+# Kill renderers and browsers under load, then audit: KILLS=200 times in each browser, or in BROWSER (STORE=sqlite picks that store of Chromium).
+torture: build audit
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
-	@.ci/tools npm-js wasm-target bindgen $(or $(BROWSER),chromium firefox webkit)
-	cargo build --profile optimized --example audit --target $(WASM32)
-	$(BINDGEN) $(TARGET)/$(WASM32)/optimized/examples/audit.wasm target/audit
+	@.ci/tools npm-js $(or $(BROWSER),chromium firefox webkit)
 	@$(VERSIONS)
 	node --test-reporter=spec tests/js/torture/run.mjs $(or $(KILLS),200) $(or $(BROWSER),chromium firefox webkit)
-
-test-faults: build ## the whole fault matrix in BROWSER=chromium|firefox|webkit (SCENARIO=pattern and FAULT=text narrow it down)
-	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
-	@.ci/tools npm-js $(or $(BROWSER),chromium)
-	@$(VERSIONS)
-	WHOLE=1 BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/broker/resilience/fault-matrix*.test.mjs
 
 NODE_TEST := node --test --test-concurrency=2 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
 	--test-reporter=./tests/packaging/support/count.mjs --test-reporter-destination=stdout
@@ -192,34 +202,40 @@ NODE_TEST := node --test --test-concurrency=2 --test-timeout=600000 --test-repor
 PACKAGING_TESTS := $(if $(FILES),$(FILES:%=tests/packaging/*%*.test.mjs),tests/packaging/*.test.mjs)
 # Only the Leptos example needs these, and `make test` must run without them.
 LEPTOS_TOOLS := $(if $(filter %/leptos.test.mjs,$(wildcard $(PACKAGING_TESTS))),wasm-pack wasm-bindgen chromium-driver)
-test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES="name …" narrows it down)
+# The tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES="name …" narrows it down).
+test-packaging: build
 	@.ci/tools npm-js npm-packaging chromium wasm-target bindgen $(LEPTOS_TOOLS)
 	@$(VERSIONS)
 	$(NODE_TEST) $(PACKAGING_TESTS)
 
-test-integrations: build ## the tarball with real frameworks, plugins and servers, in Chromium (FILES="name …" narrows it down)
+# The tarball with real frameworks, plugins and servers, in Chromium (FILES="name …" narrows it down).
+test-integrations: build
 	@.ci/tools npm-js npm-packaging npm-integrations python rails laravel minio nats chromium
 	@$(VERSIONS)
 	SUITE=integrations $(NODE_TEST) $(if $(FILES),$(FILES:%=tests/integrations/*%*.test.mjs),tests/integrations/*.test.mjs)
 
 # Cargo would take the released tests for today's if they shared a folder. The example is too short a run to repay optimization.
 .PHONY: test-released
-test-released: build ## every release's saved databases, and the promised manual and examples, against today's package and crate
+# Every release's saved databases, and the promised manual and examples, against today's package and crate.
+test-released: build
 	@.ci/tools npm-js npm-packaging npm-integrations python nats chromium wasm-target wasm-pack wasm-bindgen chromium-driver
 	@$(VERSIONS)
 	CARGO_TARGET_DIR="$(abspath $(TARGET))/released-build" CARGO_PROFILE_OPTIMIZED_OPT_LEVEL=0 .ci/released $(NODE_TEST)
 
-publish-check: build ## check what would go to npm and crates.io; uploads nothing
+# Check what would go to npm and crates.io; uploads nothing.
+publish-check: build
 	@.ci/tools npm-packaging wasm-target
 	node --test --test-reporter=spec tests/packaging/publish.check.mjs
 
 .PHONY: dependencies advisories advisories-crates advisories-npm
-dependencies: ## the licences and sources of the Rust dependencies, against deny.toml
+# The licences and sources of the Rust dependencies, against deny.toml.
+dependencies:
 	@.ci/tools cargo-deny
 	cargo fetch --locked --quiet
 	cargo deny --frozen check licenses bans sources
 
-advisories: advisories-crates advisories-npm ## known vulnerabilities in the crates and in the npm packages of pkg/ (OFFLINE=1: with the databases of the last run)
+# Known vulnerabilities in the crates and in the npm packages of pkg/ (OFFLINE=1: with the databases of the last run).
+advisories: advisories-crates advisories-npm
 
 advisories-crates:
 	@.ci/tools cargo-deny
@@ -230,50 +246,43 @@ advisories-npm:
 	@.ci/tools osv-scanner
 	osv-scanner scan source $(if $(OFFLINE),--offline,--offline-vulnerabilities --download-offline-databases) --lockfile pkg/package-lock.json
 
-site: build ## build the documentation, with the TypeScript and Rust references, into site/dist; a dead link fails it
+# Build the documentation, with the TypeScript and Rust references, into site/dist; a dead link fails it.
+site: build
 	@.ci/tools wasm-target npm-site
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)
 	node site/build.mjs
 
-docs: site ## build and serve the documentation (PORT=8081; PORT=0 picks a free one)
+docs: site ## serve the manual with the API references (PORT=8081)
 	@PORT="$(PORT)" node site/serve.mjs
 
-test-site: site ## the built documentation in Chromium: axe-core in light and dark, and the search (ALL=1: every TypeDoc page)
+# The built documentation in Chromium: axe-core in light and dark, and the search (ALL=1: every TypeDoc page).
+test-site: site
 	@.ci/tools npm-js chromium
 	@$(VERSIONS)
 	node --test --test-reporter=spec site/site.test.mjs
 
-bench: build ## speed, as ratios to Dexie, to bare IndexedDB or to less of the same
+bench: build ## measure speed, as ratios to Dexie and other peers (ONLY="line …")
 	@.ci/tools npm-js chromium firefox
-	node bench/run.mjs --json $(TARGET)/bench.json
+ifneq ($(filter rust-%,$(ONLY)),)
+	@.ci/tools wasm-target bindgen
+	cargo build --locked --package bench-rust --profile npm --target $(WASM32)
+	$(BINDGEN) $(TARGET)/$(WASM32)/npm/bench_rust.wasm bench/rust/dist
+endif
+	node bench/run.mjs $(ONLY:%=--line %) --json $(TARGET)/bench.json
 
 # Lines that take seconds.
 GATED := handle-keys-8 handle-unordered-8 retention depth dispatch next-of-many growth-messages growth-delayed growth-retained
-bench-gates: build ## the quick lines of the bench that guard against a slowdown: each fails under its floor
+# The quick lines of the bench that guard against a slowdown: each fails under its floor.
+bench-gates: build
 	@.ci/tools npm-js chromium firefox
 	node bench/run.mjs --quick $(GATED:%=--line %)
 
-bench-uploads: build ## the peak memory of staging, relaying and sending files of 150 MB and 1.5 GB
-	@.ci/tools npm-js chromium firefox
-	node bench/upload-memory.mjs
-
-.PHONY: bench-rust
-bench-rust: build ## a Rust handler beside a JavaScript one, and a Rust app beside one with Dexie
-	@.ci/tools npm-js wasm-target bindgen chromium firefox
-	cargo build --locked --package bench-rust --profile npm --target $(WASM32)
-	$(BINDGEN) $(TARGET)/$(WASM32)/npm/bench_rust.wasm bench/rust/dist
-	node bench/run.mjs $(addprefix --line rust-,one-key keys keys-8 unordered-8 app saga-waits saga-signals series-begin series-again staged-keys staged-sends staged-cancels)
-
-GROWTH := due-of-many next-of-many open-with-many growth-messages growth-delayed growth-retained growth-conversations
-bench-growth: build ## the lines about growth with 1 000 000 of each kind, in 15 minutes or more
-	@.ci/tools npm-js chromium firefox
-	node bench/run.mjs --largest 1000000 $(GROWTH:%=--line %) --json $(TARGET)/bench-growth.json
-
-lint: lint-rust lint-js lint-python lint-workflows ## all lints, warnings denied
+lint: lint-rust lint-js lint-python lint-workflows ## run every linter and type check
 
 # In a folder of its own, so that it does not wait for Cargo's lock while the tests compile.
 lint-rust: export CARGO_TARGET_DIR := $(TARGET)/lint
-lint-rust: ## formatting, clippy and rustdoc, native and wasm32 (QUICK=1: only the files that `make test-native QUICK=1` does not lint)
+# Formatting, clippy and rustdoc, native and wasm32 (QUICK=1: only the files that `make test-native QUICK=1` does not lint).
+lint-rust:
 	@.ci/tools rustfmt-clippy wasm-target
 	cargo fmt --all --check
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
@@ -288,7 +297,8 @@ ifeq ($(QUICK),0)
 endif
 
 # The build has checked the types of pkg/src.
-lint-js: build ## Biome's linter and formatter, the type tests, and TypeScript's doc comments
+# Biome's linter and formatter, the type tests, and TypeScript's doc comments.
+lint-js: build
 	@.ci/tools npm-js
 	node --test --test-reporter=spec .ci/lint-ignore.test.mjs
 	tests/js/node_modules/.bin/biome check --error-on-warnings
@@ -296,14 +306,16 @@ lint-js: build ## Biome's linter and formatter, the type tests, and TypeScript's
 	node .ci/docs.mjs
 
 .PHONY: lint-python
-lint-python: ## Ruff on all Python files, and mypy on the examples
+# Ruff on all Python files, and mypy on the examples.
+lint-python:
 	@.ci/tools python
 	target/python/bin/ruff check --no-cache
 	cd examples/inspections/server && "$(CURDIR)/target/python/bin/mypy" --cache-dir "$(CURDIR)/target/mypy" .
 	cd examples/idempotency && "$(CURDIR)/target/python/bin/mypy" --cache-dir "$(CURDIR)/target/mypy-idempotency" .
 
 .PHONY: lint-workflows format
-lint-workflows: ## actionlint on the workflows for GitHub Actions
+# actionlint on the workflows for GitHub Actions.
+lint-workflows:
 	@.ci/tools actionlint
 	actionlint .github/workflows/*.yml
 
@@ -313,7 +325,7 @@ format: ## rewrite the Rust and JavaScript files as the lints want them
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml
 	tests/js/node_modules/.bin/biome format --write
 
-size: build ## what a page downloads: the entries and the engine, with gzip and Brotli, against their limits
+size: build ## print what a page downloads, and check it against the limits
 	@node .ci/size.mjs
 
 clean: ## remove everything that was built

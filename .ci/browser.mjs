@@ -1,17 +1,15 @@
-// Runs the conformance suite in one browser, headless, in each kind of context:
-//   node .ci/browser.mjs chromium|firefox|webkit [CONTEXT…]        FILTER=text runs the tests whose names hold the text
-// With QUICK=1 the suite is the short one, tests/conformance/short.rs. STORE=sqlite picks that store of Chromium.
+// Runs the conformance suite in one browser, headless: the whole suite in a window, or tests/conformance/short.rs in a worker.
+//   node .ci/browser.mjs chromium|firefox|webkit [CONTEXT]        FILTER=text runs the tests whose names hold the text
+// STORE=sqlite picks that store of Chromium.
 // wasm-bindgen-test-runner starts the driver, the driver the browser (webdriver.json). Around it this script adds: an X server for
 // WebKit and the settings of its compilers, a limit on the start and a second try of a start that failed (never of a test), the end
 // of every process that a run left behind, and the rule that a run without a single test has failed.
-import { execFileSync, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { access, constants, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
-import { availableParallelism } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { isQuick } from "../tests/js/support/quick.mjs";
 import { scratchRoot } from "../tests/js/support/scratch.mjs";
 import { flagOf, store } from "../tests/js/support/stores.mjs";
 import { WEBKIT_SETTINGS } from "../tests/js/support/webkit-settings.mjs";
@@ -26,14 +24,12 @@ const DRIVERS = {
 const TARGET = "wasm32-unknown-unknown";
 const START_LIMIT = 120_000; // From the runner's start to the first line from the page: seconds on an idle machine.
 const TEST_LIMIT = 1_500; // Seconds for one run.
-const SIDE_BY_SIDE = availableParallelism(); // Runs at a time. With less than a whole core, one may exceed TEST_LIMIT.
-let starts = 3; // How often a suite is started at most. A browser that fails them all gets one for each suite after that.
+const STARTS = 3; // How often the browser is started at most.
 
 const root = resolve(fileURLToPath(import.meta.url), "../..");
-const [browser, ...wanted] = process.argv.slice(2);
-const contexts = wanted.length > 0 ? wanted : CONTEXTS;
-if (!(browser in DRIVERS) || contexts.some((context) => !CONTEXTS.includes(context))) {
-  console.error(`usage: node .ci/browser.mjs ${Object.keys(DRIVERS).join("|")} [${CONTEXTS.join("|")}]…`);
+const [browser, context = "window"] = process.argv.slice(2);
+if (!(browser in DRIVERS) || !CONTEXTS.includes(context)) {
+  console.error(`usage: node .ci/browser.mjs ${Object.keys(DRIVERS).join("|")} [${CONTEXTS.join("|")}]`);
   process.exit(2);
 }
 
@@ -106,11 +102,10 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
   });
 }
 
-/** Compiles the suite and tells where cargo put it. Optimizing the library pays off over twelve runs of the whole suite; optimizing the tests would not. */
+/** Compiles the suite as `wasm-pack test` does, so that the two share a build, and tells where cargo put it. */
 async function compile() {
-  const suite = isQuick ? ["--test", "dedicated_worker", "--profile", "test"] : ["--test", "window", "--profile", "optimized"];
-  const args = ["rustc", ...suite, "--target", TARGET, "--message-format=json-render-diagnostics"];
-  const cargo = spawn("cargo", [...args, "--", "--cfg", "any_context", "-C", "opt-level=0"], { cwd: root, stdio: ["ignore", "pipe", "inherit"] });
+  const args = ["test", "--no-run", "--test", context, "--target", TARGET, "--message-format=json-render-diagnostics"];
+  const cargo = spawn("cargo", args, { cwd: root, stdio: ["ignore", "pipe", "inherit"] });
   const end = ended(cargo);
   let file;
   for await (const line of createInterface({ input: cargo.stdout })) {
@@ -135,16 +130,8 @@ async function startDisplay() {
   return { pid: server.pid, name: `:${number.trim()}` };
 }
 
-/** The runner's arguments for each run in a context. In WebKit, one run of both stores would not fit TEST_LIMIT. */
-function filtersOf(context) {
-  if (process.env.FILTER) return [[process.env.FILTER]];
-  // The memory store uses nothing that differs between a window and a worker, or between Chromium's stores.
-  if (context !== "window" || store === "sqlite") return [["--skip", "::memory"]];
-  return isQuick ? [[]] : [["--skip", "::memory"], ["::memory"]];
-}
-
 /** One run of one suite. `started` tells whether the page came up, which is what decides between a failed start and failed tests. */
-async function run(context, args, environment) {
+async function run(args, environment) {
   if (stopping) throw new Error("stopped");
   // Drivers keep profiles in the temporary folder, and the runner kills them before they can clear up.
   const scratch = await mkdtemp(join(scratchRoot(), "pocket-broker-"));
@@ -165,11 +152,11 @@ async function run(context, args, environment) {
   const read = async (stream) => {
     for await (const line of createInterface({ input: stream })) {
       lines.push(line);
-      if (started) console.log(`${context} | ${line}`);
+      if (started) console.log(line);
       else if (/running \d+ tests?$/.test(line)) {
         started = true;
         clearTimeout(limit);
-        console.log(`${context} | ${line}`);
+        console.log(line);
       }
       const counts = /^test result: (\w+)\. (\d+) passed; (\d+) failed; (\d+) ignored/.exec(line);
       if (counts) result = { passed: Number(counts[2]), failed: Number(counts[3]), ignored: Number(counts[4]) };
@@ -186,10 +173,10 @@ async function run(context, args, environment) {
   return { code, lines, started, stuck, result };
 }
 
-async function suite(context, args, environment) {
+async function suite(args, environment) {
   for (let attempt = 1; ; attempt += 1) {
     console.log(`--- ${browser} ${context} begins`);
-    const { code, lines, started, stuck, result } = await run(context, args, environment);
+    const { code, lines, started, stuck, result } = await run(args, environment);
     if (result) {
       const good = code === 0 && result.failed === 0 && result.passed > 0;
       if (!good && result.failed === 0) console.log(`${browser} ${context}: ${result.passed > 0 ? `ended with code ${code}` : "ran no test"}`);
@@ -198,8 +185,7 @@ async function suite(context, args, environment) {
     if (!started) console.log(lines.join("\n"));
     // Tests that began and did not end, a suite with nothing in it, and a page that came up without running are failures of ours.
     const ours = started || code === 0 || lines.some((line) => line.startsWith("Failed to detect test as having been run"));
-    if (ours || stopping || attempt >= starts) {
-      if (!ours) starts = 1;
+    if (ours || stopping || attempt >= STARTS) {
       console.log(`${browser} ${context}: ${started ? "did not finish" : code === 0 ? "ran no test" : "did not start"}`);
       return { passed: 0, failed: 1 };
     }
@@ -239,31 +225,10 @@ async function main() {
     display = await startDisplay();
     Object.assign(environment, WEBKIT_SETTINGS, { DISPLAY: display.name });
   }
-  const isClassic = contexts.includes("service_worker") && !hasModuleServiceWorkers();
-  if (isClassic) console.log(`${browser} service_worker: as a classic worker: module service workers came with Firefox 147`);
-  const summary = contexts.map((context) => ({ context, passed: 0, failed: 0 }));
-  const queue = summary.flatMap((total) => filtersOf(total.context).map((filter) => [total, filter])).values();
-  const work = async () => {
-    for (const [total, filter] of queue) {
-      const { context } = total;
-      const own = context === "service_worker" && isClassic ? { WASM_BINDGEN_USE_NO_MODULE: "1" } : {};
-      const use = `WASM_BINDGEN_USE_${context === "window" ? "BROWSER" : context.toUpperCase()}`;
-      const { passed, failed } = await suite(context, [file, ...filter], { ...environment, ...own, [use]: "1" });
-      total.passed += passed;
-      total.failed += failed;
-    }
-  };
-  await Promise.all(Array.from({ length: SIDE_BY_SIDE }, work));
+  const { passed, failed } = await suite([file, ...(process.env.FILTER ? [process.env.FILTER] : [])], environment);
   if (display) await endSession(display.pid);
-  for (const { context, passed, failed } of summary) console.log(`${browser} ${context}${browser === "chromium" && store === "sqlite" ? "_sqlite" : ""}: ${passed} passed, ${failed} failed`);
-  return summary.every(({ failed }) => failed === 0);
-}
-
-function hasModuleServiceWorkers() {
-  if (browser !== "firefox") return true;
-  // geckodriver looks for this name on PATH, too.
-  const major = Number(/(\d+)\./.exec(execFileSync("firefox", ["--version"], { encoding: "utf8" }))?.[1]);
-  return !(major < 147);
+  console.log(`${browser} ${context}${browser === "chromium" && store === "sqlite" ? "_sqlite" : ""}: ${passed} passed, ${failed} failed`);
+  return failed === 0;
 }
 
 async function find(command) {

@@ -1,11 +1,11 @@
-/** A Rust handler beside a JavaScript one. `make bench-rust` builds the Rust side, bench/rust, with the package's Cargo profile. */
+/** A Rust handler beside a JavaScript one. `make bench ONLY=rust-…` builds the Rust side, bench/rust, with the package's Cargo profile. */
 import { deleteBroker, openBroker } from "pocket-broker";
 import { body } from "./lines.mjs";
 import { check, race } from "./measure.mjs";
 
 export async function loadRust() {
   const rust = await import("./rust/dist/bench_rust.js").catch((cause) => {
-    throw new Error("this line needs bench/rust/dist: run `make bench-rust`", { cause });
+    throw new Error("this line needs bench/rust/dist: run `make bench ONLY=…` with its name", { cause });
   });
   await rust.default();
   return rust;

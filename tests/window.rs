@@ -6,6 +6,4 @@ extern crate macro_rules_attribute;
 
 mod conformance;
 
-// `make test-browser` compiles the suite once, from this file, and tells the runner the context.
-#[cfg(not(any_context))]
 wasm_bindgen_test::wasm_bindgen_test_configure!(run_in_browser);

@@ -10,6 +10,6 @@ permissions:
 
 jobs:
   soak:
-    uses: ./.github/workflows/parts.yml
+    uses: ./.github/workflows/make.yml
     with:
-      target: soak
+      arguments: soak

@@ -1,12 +1,10 @@
 //! The macros that turn a test function into one test per kind of store. Write `#[apply(mount)]` above the function.
-//!
-//! In a browser, only `make test-browser` (`any_context`) runs the verbs on the memory store too. `wasm-pack test` has no time for them.
 
 /// Mounts a test that takes a [`Shop`](super::support::shop::Shop) on every kind of store. It ends with an audit of the database.
 macro_rules! mount {
     ($($test:tt)+) => {
         mount_on! { { $($test)+ } => {
-            #[cfg(any(not(target_arch = "wasm32"), any_context))]
+            #[cfg(not(target_arch = "wasm32"))]
             mounted! { memory, Bench::memory() }
 
             // As on plain http, where an origin has no locks. In browsers the package's tests do that.
@@ -23,7 +21,7 @@ macro_rules! mount {
 macro_rules! mount_with_locks {
     ($($test:tt)+) => {
         mount_on! { { $($test)+ } => {
-            #[cfg(any(not(target_arch = "wasm32"), any_context))]
+            #[cfg(not(target_arch = "wasm32"))]
             mounted! { memory, Bench::memory() }
 
             #[cfg(target_arch = "wasm32")]
@@ -36,7 +34,7 @@ macro_rules! mount_with_locks {
 macro_rules! mount_with_leases {
     ($($test:tt)+) => {
         mount_on! { { $($test)+ } => {
-            #[cfg(any(not(target_arch = "wasm32"), any_context))]
+            #[cfg(not(target_arch = "wasm32"))]
             mounted! { memory, Bench::memory().with_leases() }
 
             #[cfg(target_arch = "wasm32")]

@@ -6,12 +6,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { ROOT } from "./support/paths.mjs";
-import { shardOf, suitesFor } from "./support/suites.mjs";
 
 /** Each part fails if FAIL names it, kills the run if KILL does, changes a file if EDIT does, and leaves a test out if OMIT does. */
 const PARTS = `
 PARTS=(one two three)
-SOAK=(long longer)
 BESIDE=\${BESIDE-}
 ALONE=three
 prepare() { :; }
@@ -82,13 +80,6 @@ test("a part in the background fails or passes like any other, and ends before a
   assert.deepEqual(outcome(run({ BESIDE: "one" })), [0, ["one"]]);
 });
 
-test("the soak has its own parts, which test-all runs only by name", (t) => {
-  const { run } = repository(t);
-  assert.deepEqual(outcome(run({ FAIL: "long" }, "long")), [1, ["long"]]);
-  assert.deepEqual(outcome(run({}, "--soak", "longer")), [0, ["longer"]]);
-  assert.deepEqual(outcome(run({}, "--soak")), [0, ["long"]]);
-});
-
 test("a part that leaves a test out fails, and names the test", (t) => {
   const { status, stdout } = repository(t).run({ OMIT: "two" });
   assert.equal(status, 1);
@@ -109,11 +100,4 @@ test("a pass with uncommitted changes counts for no commit", (t) => {
   run();
   write("source.txt", "edited again");
   assert.deepEqual(outcome(run({ FAIL: "one" })), [1, ["one", "two", "three"]]);
-});
-
-test("the shards of tests/js hold each file of each suite once", () => {
-  const suites = suitesFor(["chromium", "firefox"], "");
-  const jobs = (some) => some.flatMap(({ name, files }) => files.map((file) => `${name} ${file}`)).sort();
-  assert.deepEqual(jobs([1, 2, 3].flatMap((number) => shardOf(suites, `${number}/3`))), jobs(suites));
-  for (const shard of ["0/3", "4/3", "3"]) assert.throws(() => shardOf(suites, shard), /SHARD must name/);
 });

@@ -7,13 +7,10 @@ import { ANSWER, host, open, outputOf } from "./support/browser.mjs";
 import { BINDGEN, copy, packed, run } from "./support/project.mjs";
 
 // The command of rust.test.mjs, so that its build is reused.
-await run(
-  ROOT,
-  "cargo build --profile optimized --locked --workspace --lib --examples --target wasm32-unknown-unknown",
-);
+await run(ROOT, "cargo build --locked --workspace --lib --examples --target wasm32-unknown-unknown");
 const target = resolve(ROOT, process.env.CARGO_TARGET_DIR ?? "target");
 const folder = await copy("../../examples/rust-and-js");
-await run(folder, `${BINDGEN} "${target}/wasm32-unknown-unknown/optimized/rust_and_js.wasm" dist`);
+await run(folder, `${BINDGEN} "${target}/wasm32-unknown-unknown/debug/rust_and_js.wasm" dist`);
 
 test("a Rust app and a JavaScript app converse, and each acknowledges the other", { timeout: 120_000 }, async (t) => {
   const page = await open(t, await host(t, folder, { mounts: { "/pkg/": (await packed()).root } }));

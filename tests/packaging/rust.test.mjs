@@ -8,9 +8,9 @@ import { ROOT } from "../js/support/paths.mjs";
 import { ANSWER, host, open, outputOf } from "./support/browser.mjs";
 import { BINDGEN, copy, packed, run } from "./support/project.mjs";
 
-// The profile and the features of `make test-browser` (--examples turns on those of the dev-dependencies), so that its build is reused.
-await run(ROOT, "cargo build --profile optimized --locked --workspace --lib --examples --target wasm32-unknown-unknown");
-const wasm = resolve(ROOT, process.env.CARGO_TARGET_DIR ?? "target", "wasm32-unknown-unknown/optimized/rust_app.wasm");
+// The profile and the features of `wasm-pack test` (--examples turns on those of the dev-dependencies), so that its build is reused.
+await run(ROOT, "cargo build --locked --workspace --lib --examples --target wasm32-unknown-unknown");
+const wasm = resolve(ROOT, process.env.CARGO_TARGET_DIR ?? "target", "wasm32-unknown-unknown/debug/rust_app.wasm");
 const folder = await copy("../../examples/rust-app");
 await run(folder, `${BINDGEN} "${wasm}" dist`);
 await writeFile(join(folder, "empty.html"), "<!doctype html>");

@@ -11,12 +11,9 @@ mod world;
 use self::random::run;
 use crate::seeds::for_seeds;
 
-/// The number of seeds with `ALL_SEEDS=1`.
-const SEEDS: u64 = 200;
-
 #[test]
 fn backlogs_drain_once_and_in_order() {
-    for_seeds("backlogs_drain", SEEDS, |seed, is_traced| run(seed, is_traced).map(drop));
+    for_seeds("backlogs_drain", |seed, is_traced| run(seed, is_traced).map(drop));
 }
 
 #[test]

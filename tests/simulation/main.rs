@@ -3,7 +3,7 @@
 //! and every fourth of delayed messages besides; in every eighth these are in a store of the application's own. Every second eight seeds
 //! (8 to 15, 24 to 31, …) add the verbs for pending messages to their lanes: cancel, replace, retry now, hold, expiry and limits.
 //!
-//! `SEED=17 cargo test --test simulation seeds` runs one seed and tells every call. `make simulate SEEDS=200000` runs many,
+//! `SEED=17 cargo test --test simulation seeds` runs one seed and tells every call. `make simulate-rust SEEDS=200000` runs many,
 //! `FROM=4 STEP=4` those of delayed messages, `FROM=6 STEP=8` those of stores of the application's own.
 #![cfg(not(target_arch = "wasm32"))]
 // A test that panics says where and why: that is what it is for.
@@ -67,8 +67,6 @@ use self::run::Summary;
 use self::sabotage::Sabotage;
 use self::seeds::check_seeds;
 
-/// The number of seeds with `ALL_SEEDS=1`.
-const SEEDS: u64 = 2_000;
 /// So many seeds see a broken broker, if it takes that many: what is rare is met in one of hundreds.
 const SABOTAGED: usize = 1_500;
 
@@ -84,7 +82,7 @@ fn seeds_of_several_tabs_agree_with_the_model() {
     if let Some(seed) = number("SEED") {
         return check(seed, true);
     }
-    check_seeds(SEEDS, number("STEP").unwrap_or(1), |seed| check(seed, false));
+    check_seeds(number("STEP").unwrap_or(1), |seed| check(seed, false));
 }
 
 #[test]

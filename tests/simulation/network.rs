@@ -21,8 +21,6 @@ use crate::number;
 use crate::origin::{Kind, Violation};
 use crate::seeds::check_seeds;
 
-/// The number of seeds with `ALL_SEEDS=1`.
-const SEEDS: u64 = 40;
 /// Every so many have 100 brokers.
 const CROWDED: u64 = 20;
 /// So many seeds see a broken broker, if it takes that many.
@@ -38,7 +36,7 @@ fn brokers_receive_every_message_once_and_in_order() {
     if let Some(seed) = number("SEED") {
         return check(seed, true);
     }
-    check_seeds(SEEDS, 1, |seed| check(seed, false));
+    check_seeds(1, |seed| check(seed, false));
 }
 
 fn check(seed: u64, is_told: bool) {

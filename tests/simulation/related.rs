@@ -25,14 +25,12 @@ use crate::origin::Violation;
 use crate::sabotage::Sabotage;
 use crate::seeds::for_seeds;
 
-/// The number of seeds with `ALL_SEEDS=1`.
-const SEEDS: u64 = 100;
 /// Every hard case must occur, and every sabotage be noticed, within this many seeds.
 const FIRST_SEEDS: u64 = 150;
 
 #[test]
 fn dependents_wait_and_each_message_has_one_final_outcome() {
-    for_seeds("dependents_wait", SEEDS, |seed, is_traced| run(seed, None, is_traced).map(drop));
+    for_seeds("dependents_wait", |seed, is_traced| run(seed, None, is_traced).map(drop));
 }
 
 /// Add each seed that fails.

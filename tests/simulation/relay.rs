@@ -19,8 +19,6 @@ use crate::origin::Kind;
 use crate::sabotage::Sabotage;
 use crate::seeds::for_seeds;
 
-/// The number of seeds with `ALL_SEEDS=1`.
-const SEEDS: u64 = 300;
 /// Every hard case must occur within this many seeds.
 const FIRST_SEEDS: u64 = 40;
 /// A sabotage must be noticed within this many seeds.
@@ -28,12 +26,12 @@ const SABOTAGED: u64 = 100;
 
 #[test]
 fn relays_move_each_committed_record_once_and_in_order() {
-    for_seeds("relays_move_each", SEEDS, |seed, is_traced| run(seed, None, is_traced).map(drop));
+    for_seeds("relays_move_each", |seed, is_traced| run(seed, None, is_traced).map(drop));
 }
 
 #[test]
 fn relays_move_a_batch_as_they_would_its_records_one_at_a_time() {
-    for_seeds("relays_move_a_batch", SEEDS, |seed, is_traced| batch::compare(seed, |_| {}, is_traced));
+    for_seeds("relays_move_a_batch", |seed, is_traced| batch::compare(seed, |_| {}, is_traced));
 }
 
 #[test]

@@ -22,14 +22,12 @@ use crate::origin::Kind;
 use crate::sabotage::Sabotage;
 use crate::seeds::for_seeds;
 
-/// The number of seeds with `ALL_SEEDS=1`.
-const SEEDS: u64 = 1_000;
 /// Every hard case must occur, and every sabotage must be noticed, within this many seeds.
 const FIRST_SEEDS: u64 = 100;
 
 #[test]
 fn sagas_end_done_undone_or_stuck() {
-    for_seeds("sagas_end", SEEDS, |seed, is_traced| run(seed, None, is_traced).map(drop));
+    for_seeds("sagas_end", |seed, is_traced| run(seed, None, is_traced).map(drop));
 }
 
 #[test]

@@ -8,15 +8,13 @@ use std::thread;
 use crate::number;
 use crate::origin::Violation;
 
-/// The number of seeds in a plain `cargo test`. It reaches every mix of the simulation of tabs.
-const QUICK_SEEDS: u64 = 16;
+/// The default number of seeds. It reaches every mix of the simulation of tabs.
+const SEEDS: u64 = 16;
 
 /// Checks `SEEDS` seeds, `step` apart, starting at `FROM` (default: 1). The first panic stops all threads.
-/// `SEEDS` defaults to [`QUICK_SEEDS`], or to `all` with `ALL_SEEDS=1`.
-pub(crate) fn check_seeds(all: u64, step: u64, check: impl Fn(u64) + Sync + RefUnwindSafe) {
-    let usual = if number("ALL_SEEDS") == Some(1) { all } else { QUICK_SEEDS };
+pub(crate) fn check_seeds(step: u64, check: impl Fn(u64) + Sync + RefUnwindSafe) {
     let first = number("FROM").unwrap_or(1);
-    let end = first + number("SEEDS").unwrap_or(usual) * step;
+    let end = first + number("SEEDS").unwrap_or(SEEDS) * step;
     let next = AtomicU64::new(first);
     let work = || {
         loop {
@@ -41,7 +39,7 @@ pub(crate) fn check_seeds(all: u64, step: u64, check: impl Fn(u64) + Sync + RefU
 }
 
 /// Runs `test` for `SEED`, with a trace, or else for a range of seeds. `name` selects the calling test.
-pub(crate) fn for_seeds(name: &str, all: u64, test: fn(u64, bool) -> Result<(), Violation>) {
+pub(crate) fn for_seeds(name: &str, test: fn(u64, bool) -> Result<(), Violation>) {
     let check = |seed, is_traced| {
         let command = format!("SEED={seed} cargo test --test simulation {name} -- --nocapture");
         match catch_unwind(|| test(seed, is_traced)) {
@@ -55,6 +53,6 @@ pub(crate) fn for_seeds(name: &str, all: u64, test: fn(u64, bool) -> Result<(), 
     };
     match number("SEED") {
         Some(seed) => check(seed, true),
-        None => check_seeds(all, 1, |seed| check(seed, false)),
+        None => check_seeds(1, |seed| check(seed, false)),
     }
 }

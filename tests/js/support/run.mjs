@@ -1,7 +1,7 @@
 // Runs tests/js/**/*.test.mjs against the packed package, once per browser: node tests/js/support/run.mjs chromium firefox
 // Each test file finds the browser's name in BROWSER. FILES=name picks test files by a part of their name, and QUICK=1 the quick suite.
 // STORE=sqlite or leveldb runs every file on that store of Chromium, and none on the other.
-// SHARD=1/3 runs every third file, from the first. Without arguments it uses the installed browsers, and names what it left out.
+// Without arguments it uses the installed browsers, and names what it left out.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { rm } from "node:fs/promises";
@@ -13,7 +13,7 @@ import { ROOT } from "./paths.mjs";
 import { findProgram } from "./programs.mjs";
 import { scratchRoot } from "./scratch.mjs";
 import { SharedBrowser } from "./shared-browser.mjs";
-import { runnableOf, shardOf, suitesFor } from "./suites.mjs";
+import { runnableOf, suitesFor } from "./suites.mjs";
 
 const named = process.argv.slice(2);
 if (named.some((name) => !NAMES.includes(name))) {
@@ -50,7 +50,7 @@ let omissions;
 let packed;
 try {
   const wanted = suitesFor(named.length > 0 ? named : NAMES, process.env.FILES ?? "");
-  const { runnable, omitted } = runnableOf(shardOf(wanted, process.env.SHARD || "1/1"), findProgram);
+  const { runnable, omitted } = runnableOf(wanted, findProgram);
   suites = runnable.map((suite) => ({ ...suite, passed: 0, failed: 0 }));
   omissions = omitted;
   packed = await pack();

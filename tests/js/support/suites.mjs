@@ -1,5 +1,5 @@
-// Which test file runs in which browser. Files are named without their folder and ".test.mjs". A file that no list names runs in every
-// browser in `make soak`, and in the main browser in the other suites. That is Chromium, or Firefox if only that is installed.
+// Which test file runs in which browser. Files are named without their folder and ".test.mjs". A file that no list names runs in the
+// main browser, which is Chromium, or Firefox if only that is installed. A file that FILES names runs in any browser that can run it.
 import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import { ROOT } from "./paths.mjs";
@@ -72,38 +72,9 @@ const WITHOUT_BROWSER = [
   "programs",
   "repository",
   "shipped",
+  "soak",
   "test-all",
   "version",
-];
-
-/**
- * Files about groups and who holds them: `make soak` runs them again in pages without Web Locks, as on plain http. (The others hold no
- * group, or have Web Locks for their subject.)
- */
-const WITHOUT_LOCKS = [
-  "activation",
-  "batches",
-  "conversation",
-  "custom-store",
-  "delayed",
-  "enqueue",
-  "events",
-  "failures",
-  "live-list-property",
-  "move",
-  "pages",
-  "pending-tabs",
-  "poison",
-  "receive",
-  "retries",
-  "services",
-  "shared-queue",
-  "stats",
-  "stopping",
-  "timers",
-  "transaction",
-  "transmitters",
-  "waiting",
 ];
 
 /** What the quick suite leaves out in the main browser. */
@@ -153,6 +124,10 @@ const SLOW = [
   "after",
   "outcomes",
   "pending",
+  "app-costs",
+  "fetch-queued",
+  "releases",
+  "two-brokers",
   // `schemas` opens the same saved databases.
   "saved-related",
   "upgrade",
@@ -217,6 +192,16 @@ const SLOW = [
   "replay",
   "replay-results",
   "stage-cancel",
+  "docs-sagas",
+  "fetch-superseded",
+  "replay-superseded",
+  "replay-users",
+  "http-foreign",
+  "http-slow-link",
+  "inspector-timeline",
+  "nats-apart",
+  "site-online",
+  "stale-files",
   // Add-ons that no guarantee of the broker depends on.
   "react",
   "unsent-element",
@@ -230,6 +215,7 @@ const SLOW = [
   // Tests of the project's own files and scripts.
   "docs-bulk",
   "shipped",
+  "soak",
   "test-all",
   // These measure real time.
   "bench-page",
@@ -306,7 +292,7 @@ const LEASES_DIFFER = [...QUICK_WITHOUT_LOCKS, "activation", "pending-tabs", "tr
 /** What the quick suite repeats on Chromium's SQLite store: Blobs and commits. */
 const QUICK_ON_SQLITE = ["blobs", "commit", "stored-blobs"];
 
-/** What the other suites repeat there: also the rest of storage, the quota and kills. */
+/** What `make test-all` repeats there: also the rest of storage, the quota and kills. */
 const STORES_DIFFER = [
   ...QUICK_ON_SQLITE,
   "cached-opening",
@@ -369,20 +355,17 @@ for (const path of TEST_FILES) {
 const all = [...pathByName.keys()].sort();
 
 const main = mainBrowser();
-const hasRepeats = !isQuick && process.env.REPEATS !== "0";
 
-function runsIn(browser, name) {
+function runsIn(browser, name, isNamed) {
   if (isQuick && SLOW.includes(name)) return false;
   if (IN_CHROMIUM_ALONE.includes(name)) return browser === "chromium";
-  if (!hasRepeats && browser !== main && !(isQuick ? ENGINE_SPECIFIC : BROWSERS_DIFFER).includes(name)) return false;
+  if (!isNamed && browser !== main && !(isQuick ? ENGINE_SPECIFIC : BROWSERS_DIFFER).includes(name)) return false;
   if (WITHOUT_BROWSER.includes(name)) return browser === main;
   return !(browser === "webkit" && NOT_IN_WEBKIT.includes(name));
 }
 
 const runsWithoutLocks = (browser, name) =>
-  hasRepeats
-    ? WITHOUT_LOCKS.includes(name)
-    : browser === main && (isQuick ? QUICK_WITHOUT_LOCKS : LEASES_DIFFER).includes(name);
+  browser === main && (isQuick ? QUICK_WITHOUT_LOCKS : LEASES_DIFFER).includes(name);
 
 const runsOnSqlite = (browser, name) =>
   browser === "chromium" && !process.env.STORE && (isQuick ? QUICK_ON_SQLITE : STORES_DIFFER).includes(name);
@@ -398,7 +381,6 @@ export function suitesFor(browsers, filter) {
     NOT_IN_WEBKIT,
     IN_CHROMIUM_ALONE,
     WITHOUT_BROWSER,
-    WITHOUT_LOCKS,
     WITH_NATS,
     SLOW,
     BROWSERS_DIFFER,
@@ -415,7 +397,7 @@ export function suitesFor(browsers, filter) {
 
   const suites = browsers
     .flatMap((browser) => {
-      const names = chosen.filter((name) => runsIn(browser, name));
+      const names = chosen.filter((name) => runsIn(browser, name, filter !== ""));
       const suite = (store, locks, runs) => ({
         name: suiteName(browser, store) + (locks ? "_without_locks" : ""),
         browser,
@@ -433,24 +415,6 @@ export function suitesFor(browsers, filter) {
   throw new Error(
     `${reason} ${chosen.join(", ")} in ${browsers.join(", ")}.${isQuick ? " Run it without QUICK." : ""}`,
   );
-}
-
-/**
- * One share of the suites' files. The slow files are dealt out first, so that the shares take about equally long.
- * @param {string} shard such as "2/3"
- */
-export function shardOf(suites, shard) {
-  const [, number, count] = /^(\d+)\/(\d+)$/.exec(shard)?.map(Number) ?? [];
-  if (!(number >= 1 && number <= count))
-    throw new Error(`SHARD must name one share of several, such as 2/3, not "${shard}".`);
-  const isSlow = (path) => Number(SLOW.includes(basename(path, SUFFIX)));
-  const share = (files) =>
-    files.toSorted((one, other) => isSlow(other) - isSlow(one)).filter((_, index) => index % count === number - 1);
-  const shares = suites
-    .map((suite) => ({ ...suite, files: share(suite.files) }))
-    .filter(({ files }) => files.length > 0);
-  if (shares.length === 0) throw new Error(`No test file is in the share ${shard}.`);
-  return shares;
 }
 
 /**

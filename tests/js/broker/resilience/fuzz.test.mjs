@@ -10,7 +10,7 @@ import { allowErrors, browserName, newPage, packageDirectory, scripts } from "..
 import { within } from "../../fixtures/page.mjs";
 import { ROOT } from "../../support/paths.mjs";
 
-const { SEED, FROM = 1, CALLS = browserName === "chromium" ? 100_000 : 10_000 } = process.env;
+const { SEED, FROM = 1, CALLS = 10_000 } = process.env;
 const PER_SEED = 500;
 const MOST_FINDINGS = 60;
 
