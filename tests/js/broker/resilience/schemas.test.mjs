@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { inPage, withPages } from "../../fixtures/harness.mjs";
+import { onlyInTestAll } from "../../support/quick.mjs";
 
 const folder = new URL("../../fixtures/schemas/", import.meta.url);
 const saved = (file) => JSON.parse(gunzipSync(readFileSync(new URL(file, folder))));
@@ -116,7 +117,7 @@ withPages("a newer build in a second tab takes over mid-transaction, and the old
     h.equal(h.state.closed, [{ reason: "upgraded-elsewhere" }]);
     await h.rejects(pb.openBroker(name), { code: "VersionTooNew" });
   }, name);
-});
+}, { skip: onlyInTestAll });
 
 // Reports: Stirling-PDF#7416, microsoft/pxt#9324
 withPages("an upgrade that an old tab blocks fails for every caller, and succeeds once that tab is gone", 2, async ([older, newer]) => {
@@ -134,7 +135,7 @@ withPages("an upgrade that an old tab blocks fails for every caller, and succeed
   }, name);
   await older.reload();
   await newer.run(findEverything, name);
-});
+}, { skip: onlyInTestAll });
 
 withPages("an upgrade that gets stuck is reported, and leaves the data intact when its tab goes", 2, async ([older, newer]) => {
   const name = await older.step(openStocked);
@@ -150,7 +151,7 @@ withPages("an upgrade that gets stuck is reported, and leaves the data intact wh
   }, name);
   await newer.reload();
   await older.run(findEverything, name);
-});
+}, { skip: onlyInTestAll });
 
 // Reports: microsoft/pxt#9324
 inPage("defining a hundred queues needs no upgrade", async (h) => {
