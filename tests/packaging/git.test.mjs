@@ -1,12 +1,12 @@
-// The repository as a git dependency of npm and of Cargo, with the commands that README.md and docs/rust.md give.
+// The repository as a git dependency of npm and of Cargo, with the commands that README.md and docs/rust.md give, and its tarball.
 import assert from "node:assert/strict";
-import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { appendFile, cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { blocks, read, statedOutput } from "../js/support/code-blocks.mjs";
+import { read } from "../js/support/code-blocks.mjs";
 import { ROOT } from "../js/support/paths.mjs";
-import { ANSWER, host, open, outputOf, visit } from "./support/browser.mjs";
+import { ANSWER, host, open, outputOf } from "./support/browser.mjs";
 import { submitOffline } from "./support/offline-form.mjs";
 import { BINDGEN, copy, filesIn, packed, run, VITE } from "./support/project.mjs";
 
@@ -29,21 +29,33 @@ await run(
 
 const fixture = (name) => read(`tests/packaging/fixtures/git/${name}`).replace("/path/to/pocket-broker", repository);
 
-test("an install from git has the layout of the tarball, and the README's handler and the example form run", async (t) => {
+async function sagaWaitsOverReload(t, url) {
+  const page = await open(t, url);
+  assert.equal(await outputOf(page), "waiting");
+  await page.reload();
+  assert.equal(await outputOf(page), "5100");
+}
+
+async function bundledSagaRuns(t, app) {
+  await writeFile(join(app, "main.js"), fixture("saga.js"));
+  await cp(join(ROOT, "tests/packaging/fixtures/app/index.html"), join(app, "index.html"));
+  await run(app, `"${VITE[8]}" build`);
+  await sagaWaitsOverReload(t, await host(t, join(app, "dist")));
+}
+
+test("an install from the tarball runs a saga that waits", async (t) => {
+  const app = await mkdtemp(join(scratch, "app-"));
+  await run(app, `npm install "${(await packed()).tarball}"`);
+  await bundledSagaRuns(t, app);
+});
+
+test("an install from git has the layout of the tarball, and runs a saga that waits and the example form", async (t) => {
   const app = await mkdtemp(join(scratch, "app-"));
   // Deployments set NODE_ENV=production, under which npm leaves out the tools of the build unless it is told otherwise.
   await run(app, `export NODE_ENV=production; ${fixture("install.sh")}`);
   assert.deepEqual(await filesIn(join(app, "node_modules/pocket-broker")), await filesIn((await packed()).root));
 
-  const { code } = blocks(read("README.md")).find((block) => block.code.includes("delay:"));
-  await writeFile(
-    join(app, "main.js"),
-    `console.log = (value) => { document.querySelector("output").value = value; };\n${code}`,
-  );
-  await writeFile(join(app, "index.html"), await readFile(join(ROOT, "tests/packaging/fixtures/app/index.html")));
-  await run(app, `"${VITE[8]}" build`);
-  const [text] = statedOutput(code);
-  assert.deepEqual(await visit(t, await host(t, join(app, "dist"))), { text, wasm: 1 });
+  await bundledSagaRuns(t, app);
 
   const form = await copy("../../examples/offline-form");
   await cp(join(app, "node_modules"), join(form, "node_modules"), { recursive: true });
@@ -51,10 +63,14 @@ test("an install from git has the layout of the tarball, and the README's handle
   await submitOffline(t, form, "preview");
 });
 
-test("Cargo builds examples/rust-app with the crate from git, and it runs a conversation", async (t) => {
-  const app = await copy("../../examples/rust-app");
-  // The empty table keeps the project out of the repository's workspace. The lock file pins wasm-bindgen to the version of pkg/bindgen.
-  await writeFile(join(app, "Cargo.toml"), `${fixture("Cargo.toml")}\n[workspace]\n`);
+test("Cargo builds examples/rust-app with the crate from git, and it runs a conversation and a saga that waits", async (t) => {
+  const app = join(scratch, "rust-app");
+  await cp(await copy("../../examples/rust-app"), app, { recursive: true });
+  await appendFile(join(app, "src/lib.rs"), "\nmod saga;\n");
+  await writeFile(join(app, "src/saga.rs"), fixture("saga.rs"));
+  await writeFile(join(app, "saga.html"), fixture("saga.html"));
+  await writeFile(join(app, "Cargo.toml"), fixture("Cargo.toml"));
+  // The lock file pins wasm-bindgen to the version of pkg/bindgen.
   await writeFile(join(app, "Cargo.lock"), read("Cargo.lock"));
   await run(
     app,
@@ -68,5 +84,7 @@ test("Cargo builds examples/rust-app with the crate from git, and it runs a conv
     await readFile(join(app, "Cargo.lock"), "utf8"),
     /^name = "pocket-broker"\nversion = .*\nsource = "git\+file:/m,
   );
-  assert.equal(await outputOf(await open(t, await host(t, app))), ANSWER);
+  const url = await host(t, app);
+  assert.equal(await outputOf(await open(t, url)), ANSWER);
+  await sagaWaitsOverReload(t, `${url}saga.html`);
 });
