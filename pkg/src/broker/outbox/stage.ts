@@ -55,6 +55,14 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
  *
  * If such a message is for a conversation or a custom delayed store, all of it stays staged, and later messages for it are refused.
  *
+ * The record is stored in your database, which has these consequences:
+ *
+ * - Firefox can commit half of your transaction if the tab closes between two writes. If you call `stage` first, the server may then get a change that
+ *   your database lacks. If you call it last, a change may never be sent.
+ * - A restored backup of the store can send its messages again, so leave the store out of backups.
+ * - The broker's codec encodes the body only when it is relayed. A body that the codec refuses moves to the error queue as it is.
+ * - WebKit can't store Blobs in a private window, so stage an `ArrayBuffer` there. `toStoredRequest` turns a body of 1 MiB or more into a Blob.
+ *
  * @typeParam D The broker's definitions, as in `stage<typeof shop>(…)`.
  * @param store A store with auto-increment keys that holds nothing else.
  * @param message The queue, the body and the options, as for `enqueue`.

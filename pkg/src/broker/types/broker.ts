@@ -68,13 +68,19 @@ export interface Clock {
   sleep?(ms: number, signal: AbortSignal): Promise<void>;
 }
 
-/** Reading without locks, from what is committed. In a transaction, every view also sees its own changes, and can fail with the error that its commit would meet. */
+/**
+ * Reading without locks, from what is committed. In a transaction, every view also sees its own changes, and can fail with the error that its commit would meet.
+ *
+ * A view reads only the records that it concerns, unless its comment says otherwise. But a filter with over 256 matches may also read the other failed,
+ * delayed or archived messages, or the members of other groups.
+ */
 export interface Views<D extends Definitions = any> {
   /** For TypeScript only; absent at run time. */
   readonly "~definitions"?: Carried<D>;
   /**
    * SELECT: every status, in queuing order. Iterating reads pages of 256 rows or 4 MiB, each a snapshot; no row comes twice.
    * In a transaction, the rows are as if it had committed when the iteration began. Its own new rows get their final time, numbers and lane in the commit.
+   * A filter with only a `messageType` or a `status` reads the whole queue.
    * Errors: QueueNotFound; in a transaction, the error that its commit would meet.
    */
   select<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
@@ -84,6 +90,7 @@ export interface Views<D extends Definitions = any> {
   count(queue: NamesOf<D>["queue"], filter?: RowFilter): Promise<number>;
   /**
    * The messages of the queue that are not done: first those in the error queue, then those in the queue, then the delayed ones. Works in `watch`.
+   * For a saga's queue it reads every run's history, so use the saga's `list`.
    * Errors: QueueNotFound; NotSupported with a custom delayed store that has no `select`.
    */
   pending<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
@@ -97,7 +104,10 @@ export interface Views<D extends Definitions = any> {
   conversation<Ref extends ConversationRef>(
     conversation: Ref,
   ): Pick<Conversation<SendsOn<D, Ref>>, "handle" | "send" | "sendMany" | "receive" | "beginTimer" | "moveTo" | "end" | "info">;
-  /** The endpoints that are here, of both sides. What of `filter` is absent matches any. */
+  /**
+   * The endpoints that are here, of both sides. What of `filter` is absent matches any. It reads all conversations, unless the filter has a `group`, or
+   * the `conversationId` of a conversation that version 0.6.0 or later has begun.
+   */
   conversations(filter?: {
     /** The endpoint's own service. */
     service?: string;
@@ -110,7 +120,7 @@ export interface Views<D extends Definitions = any> {
     /** Begun before this instant: a Date, or epoch milliseconds. */
     createdBefore?: Instant;
   }): Rows<ConversationEndpoint>;
-  /** Conversation groups and who holds them. Those that conversations were put into come first. */
+  /** Conversation groups and who holds them. Those that conversations were put into come first. It reads all conversations, even with a filter. */
   groups(filter?: {
     /** Of this service. */
     service?: string;
@@ -118,7 +128,8 @@ export interface Views<D extends Definitions = any> {
   /**
    * The failed messages, in the order in which they came to the error queue: "error", and those that `delayedDelivery.errorQueue` names or named. Then those that handlers
    * have left on hold, oldest first, which are still in their queue. What could not be read has 0 `attempts`, and the body `{ store, key, record, bodies }`:
-   * the record as it was, and the large bodies that belonged to it, each with its number.
+   * the record as it was, and the large bodies that belonged to it, each with its number. It also lists the messages that a transport has refused, and
+   * those that this tab's handlers have skipped because its definitions lack their type.
    */
   failed(filter?: FailedFilter): Rows<FailedMessage>;
   /** What waits for its time, to look at, cancel and reschedule. */
@@ -128,12 +139,13 @@ export interface Views<D extends Definitions = any> {
     /** Only what this endpoint sent. */
     conversation?: ConversationRef;
   }): Rows<TransmissionRow>;
-  /** What this Broker has done, and what the database holds: counters and a few short reads, at any number of messages. */
+  /** What this Broker has done, and what the database holds: counters and a few short reads. Only the messages on hold are counted one by one. */
   stats(): Promise<BrokerStats>;
   /**
    * The messages that `archive: true` has kept, and those that the broker has dropped, in the order in which they were archived.
    * With `archive: true`, a side's rows stay until `purgeArchive`. Otherwise its dropped messages are deleted after 30 days.
    * `after` gives the rows that were archived after the one with that queuingOrder, or all if the list no longer has that row.
+   * A filter with only a `messageType`, a `status` or a time reads the whole archive.
    */
   archive(filter?: RowFilter & {
     /** From this queue. */
@@ -156,7 +168,15 @@ export interface Views<D extends Definitions = any> {
   }>;
 }
 
-/** What `work` of `broker.transaction` gets. The commit waits for its calls. If one is refused and nothing catches that, the transaction fails with the refusal. */
+/**
+ * What `work` of `broker.transaction` gets. The commit waits for its calls. If one is refused and nothing catches that, the transaction fails with the refusal.
+ *
+ * A view or `cancel` usually goes on from the state that the last one has computed. It first runs all earlier calls again in these cases:
+ *
+ * - A second has passed since the last view, or `fail` was called.
+ * - Another commit has changed the queues of those calls, a delayed message or an outcome.
+ * - `stats`, or a view of conversations or groups, has followed calls on enqueued messages.
+ */
 export interface Transaction<D extends Definitions = any> extends Verbs<D>, Views<D> {
   /** For TypeScript only; absent at run time. */
   readonly "~definitions"?: Carried<D>;
@@ -223,6 +243,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
 
   /**
    * Adds message types, contracts, queues, services and priorities, all or none. Resolves with this same broker, typed with the additions.
+   * If that changes the definitions, every waiting call reads again.
    * Errors: DefinitionConflict, MessageTypeNotFound, ContractNotFound, QueueNotFound.
    */
   define<const More extends Definitions>(definitions: Additions<D, More>): Promise<Broker<Extended<D, More>>>;
@@ -242,7 +263,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   alterService(name: NamesOf<D>["service"], change: ServiceChange): Promise<void>;
   /**
    * DROP SERVICE: its conversations end, and their unread and unsent messages go to the archive; the far sides get an Error with code −8470. In one
-   * transaction, which takes longer the more conversations there are. Errors: ServiceNotFound, GroupLocked; InUse while a priority names the
+   * transaction, which reads the conversations of all services. Errors: ServiceNotFound, GroupLocked; InUse while a priority names the
    * service; InvalidArgument (a queue's implicit service goes with its queue).
    */
   dropService(name: NamesOf<D>["service"]): Promise<void>;
@@ -264,6 +285,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    * Service Broker's activation: readers start while there is work, up to `maxReaders`, each with messages of one group, or with `acrossKeys` of many, and a transaction of its own,
    * which commits when `handler` has resolved. Several tabs that activate one queue share the work; only one attempt at a message commits. What a failure means
    * is `recoverability`. Errors, of `done`: QueueNotFound, Closed. A queue that is off, or whose `activation` is, is waited for.
+   * If this tab's definitions have contracts but lack a message's type, it skips that conversation, which then costs each receive one index entry.
    */
   activate<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
     queue: Q, handler: HandlerOf<D, NoInfer<Q>, B>, options?: ActivationOptions,
@@ -313,7 +335,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   relay(source?: RelaySource): Relay;
 
   /**
-   * Resolves when the message has an outcome, whichever tab ends it.
+   * Resolves when the message has an outcome, whichever tab ends it. After waiting for a second, it reads the queue once, as far as the message.
    * Errors: InvalidArgument, after about a second, if the message is neither staged nor pending and has no outcome any more; Timeout, Closed, and those of `outcomes`. An abort of `signal` rejects with its reason.
    */
   outcome<R = unknown>(queue: NamesOf<D>["queue"], messageId: MessageId, options?: {

@@ -79,7 +79,7 @@ export interface QueueOptions {
   timeToLive?: number;
   /**
    * `enqueue` rejects with QueueFull rather than exceed this many messages of status 1. A full queue still takes the replacement of a message that
-   * waits in it, has failed or has dependents. Delayed and retried messages always enter when their time comes. Default Infinity.
+   * waits in it, has failed or has dependents. Staged messages always enter, as do delayed and retried ones when their time comes. Default Infinity.
    */
   maxLength?: number;
   /**

@@ -237,7 +237,7 @@ export interface BrokerStats {
   delayed: number;
   /** Messages that wait for their transmission, or for a queue that is off. */
   transmissionQueued: number;
-  /** The messages that `failed` lists: those in the error queue, and those that handlers have left on hold. */
+  /** The messages in the error queue or on hold. Unlike `failed()`, it leaves out those that this tab has skipped. */
   failed: number;
   /** When the ready message that has waited longest was sent; null: none waits. */
   oldestReady: Date | null;

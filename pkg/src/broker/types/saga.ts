@@ -48,7 +48,7 @@ export interface SagaStep<Input = unknown, Result = unknown, Context = StepConte
   /**
    * Does the work. A refusal makes the run undo the earlier steps, and this one too if an earlier attempt had no answer. What it resolves with
    * is stored, as by `structuredClone`, and a `Response` as undefined. Any other result that can't be stored is a `critical-error`. After the last step the run is
-   * done without it. After an earlier one the run undoes this step too, because the later steps may need the result.
+   * done without it. After an earlier one the run undoes this step too, because the later steps may need the result. From the pivot on, it is "stuck" instead.
    */
   run: (input: Input, step: Context) => Result | PromiseLike<Result>;
   /** Takes the work back. A refusal makes the run "stuck". Default: there is nothing to take back. */
@@ -272,7 +272,20 @@ export interface SagaRuns<Input = unknown, Results = Record<string, unknown>, Wa
   readonly name: string;
   /** The run with this id, or undefined. In a `watch`, pass its `views`, and in a transaction `tx`. */
   get(id: Key, views?: Views): Promise<Run<Input, Results, Waits> | undefined>;
-  /** The runs, oldest first. In a `watch`, pass its `views`, and in a transaction `tx`. */
+  /**
+   * The runs, oldest first. In a `watch`, pass its `views`, and in a transaction `tx`.
+   *
+   * It reads the large inputs and results only of the runs that it returns, and `first()` returns one. To find them, it examines other runs:
+   *
+   * | Filter | Examines | A `watch` reads again when |
+   * |---|---|---|
+   * | `waitingFor` | The runs that wait at that step | A run begins or ends a wait, or is stuck |
+   * | `"stuck"` | One small record of each run that is stuck or waits for a retry | A stuck run changes |
+   * | `"compensating"` | The runs that have not ended and wait for no signal | A run changes that has failed, compensates or has a timer |
+   * | `"undone"`, `"abandoned"` | All runs, oldest first | The same |
+   * | `"running"` | The runs that have not ended | Any run changes |
+   * | `"done"`, or none | All runs, oldest first | Any run changes |
+   */
   list<Step extends keyof Results & Waits>(
     filter?: {
       /** Only the runs in this state. With "running", "compensating" or "stuck", no ended run is read. Default: all. */

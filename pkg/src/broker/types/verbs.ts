@@ -163,7 +163,7 @@ export type Instant = Date | number | string | {
 
 /** Options of `send`, and without `headers` of `sendMany`. */
 export interface SendOptions {
-  /** Text by name, kept with the message; a number is stored as its decimal text. Headers count toward `maxMessageBytes`. The names that the error queue uses itself (`ExceptionInfo.…`, `FailedQ`, `TimeOfFailure`, `ProcessingEndpoint`, `Retries`) are refused. */
+  /** Text by name, kept with the message; a number is stored as its decimal text. Headers count toward `maxMessageBytes`. The names that the error queue uses itself (`ExceptionInfo.…`, `FailedQ`, `TimeOfFailure`, `ProcessingEndpoint`, `Retries`) are refused, and so are `PocketBroker.Series` and `PocketBroker.ScheduledFor`. */
   headers?: Record<string, string | number>;
   /**
    * Milliseconds from the commit until it is sent, or comes into the queue; 0 is once the call has resolved. It takes its number then, as if sent then. What
@@ -181,7 +181,7 @@ export interface SendOptions {
   signal?: AbortSignal;
 }
 
-/** Options of `enqueue`, and without `dedupeId` of `enqueueMany`. */
+/** Options of `enqueue`, and without `dedupeId` and `repeat` of `enqueueMany`. */
 export interface EnqueueOptions extends SendOptions {
   /**
    * Messages with the same key, such as a record's id, are handled in order. A delayed message takes its place in its key when it falls due, not when it is
@@ -197,7 +197,7 @@ export interface EnqueueOptions extends SendOptions {
   replace?: boolean;
   /**
    * Milliseconds from the commit, or from the end of the delay and of the wait for `after`. After that the message reaches no handler, and moves to the error queue with
-   * `exceptionType` "Expired". Infinity: it never expires. Default: the queue's `timeToLive`.
+   * `exceptionType` "Expired". One that has gone on hold no longer expires. Infinity: it never expires. Default: the queue's `timeToLive`.
    */
   timeToLive?: number;
   /** Default true. false: any order, side by side in sixteen lanes of the broker's own choosing. Not together with `key`. */
