@@ -1,6 +1,7 @@
 /** The tables of docs/comparison.md, cell by cell, against the real libraries at the named versions. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { gzipSync } from "node:zlib";
@@ -93,10 +94,181 @@ for (const [download, size] of table("Size")) {
   });
 }
 
+const gzipped = (content) => gzipSync(content, { level: 9 }).length / 1024;
+
 for (const [name, imported, size] of table("Other libraries")) {
   test(`${name} weighs ${size} KiB`, async () => {
     const script = await bundle(`export { ${imported} } from "${name}";`, { minify: true });
-    const kib = gzipSync(script, { level: 9 }).length / 1024;
+    const kib = gzipped(script);
     assert.ok(Math.abs(kib - Number(size)) < 1, `${kib} KiB`);
   });
 }
+
+const SQLITE = join(ROOT, "tests/js/node_modules/@sqlite.org/sqlite-wasm/dist");
+const DURABLY = `
+  import { createDurably, defineJob } from "@coji/durably";
+  import { SQLocalKysely } from "sqlocal/kysely";
+  import * as z from "zod";
+
+  export async function open(run) {
+    const { dialect } = new SQLocalKysely("jobs.sqlite3");
+    const job = defineJob({ name: "job", input: z.any(), run });
+    const durably = createDurably({ dialect, pollingIntervalMs: 20, jobs: { job } });
+    await durably.init();
+    return durably;
+  }`;
+
+let durablyFiles;
+/** What a bundler makes of an app with durably. SQLocal and SQLite look for the last three beside their own code. */
+async function filesOfDurably() {
+  const worker = (path) => bundle(`import ${JSON.stringify(path)};`, { minify: true, ignoreAnnotations: true });
+  durablyFiles ??= {
+    // The page imports SQLite only for a database without a worker, so that chunk is never loaded.
+    "/durably/app.js": await bundle(DURABLY, { minify: true, external: ["@sqlite.org/sqlite-wasm"] }),
+    "/durably/worker": await worker(join(ROOT, "tests/js/node_modules/sqlocal/dist/worker.js")),
+    "/durably/sqlite3-opfs-async-proxy.js": await worker(join(SQLITE, "sqlite3-opfs-async-proxy.js")),
+    "/durably/sqlite3.wasm": readFileSync(join(SQLITE, "sqlite3.wasm")),
+  };
+  return durablyFiles;
+}
+
+/** Gives `work` a function that loads a page anew, and calls a function there with the `open` above. Also gives it the files that were downloaded. */
+async function withDurably(work, isIsolated = true) {
+  const [files, downloaded] = [await filesOfDurably(), new Set()];
+  const handle = ({ url }, response) => {
+    if (isIsolated) response.setHeader("Cross-Origin-Opener-Policy", "same-origin").setHeader("Cross-Origin-Embedder-Policy", "require-corp");
+    const file = files[url.split("?")[0]];
+    if (!file) return false;
+    downloaded.add(file);
+    return response.writeHead(200, { "Content-Type": url.endsWith(".wasm") ? "application/wasm" : "text/javascript" }).end(file);
+  };
+  const server = await serve({ mounts: { "/fixtures/": join(ROOT, "tests/js/fixtures") }, handle });
+  const context = await browser.createBrowserContext();
+  try {
+    const page = await openPage(context, `${server.url}fixtures/empty.html`);
+    const visit = async (inPage) => {
+      await page.reload();
+      return page.evaluate(`import("/durably/app.js").then(${inPage})`);
+    };
+    return await work(visit, downloaded);
+  } finally {
+    await context.close();
+    await server.close();
+  }
+}
+
+/** Cuts a run off in its second step. Gives the length of its lease, and what the next page calls and gets from the first step. */
+async function resumeAfterReload(visit) {
+  const lease = await visit(async ({ open }) => {
+    const { promise, resolve } = Promise.withResolvers();
+    const durably = await open(async (step) => {
+      await step.run("first", () => new Date(0));
+      await step.run("second", () => new Promise(() => resolve()));
+    });
+    const leased = new Promise((resolve) => durably.on("run:leased", resolve));
+    const { id } = await durably.jobs.job.trigger({});
+    await promise;
+    return Date.parse((await leased).leaseExpiresAt) - Date.parse((await durably.getRun(id)).startedAt);
+  });
+  const resumed = await visit(async ({ open }) => {
+    const calls = [];
+    const durably = await open(async (step) => {
+      const first = await step.run("first", () => calls.push("first"));
+      await step.run("second", () => calls.push("second"));
+      return first instanceof Date;
+    });
+    const [{ id }] = await durably.getRuns();
+    // Instead of waiting for the lease.
+    await durably.db.updateTable("durably_runs").set({ lease_expires_at: new Date(0).toISOString() }).execute();
+    return { calls, isDate: (await durably.waitForRun(id)).output };
+  });
+  return { lease, ...resumed };
+}
+
+let reload;
+const afterReload = () => (reload ??= withDurably(resumeAfterReload));
+
+/** Whether a run that one page has stored is there for the next. */
+async function keepsRuns(visit) {
+  await visit(async ({ open }) => void (await (await open(async () => {})).jobs.job.trigger({})));
+  return visit(async ({ open }) => (await (await open(async () => {})).getRuns()).length === 1);
+}
+
+/** The column of durably. That of `saga` states rules which the sagas' own tests check. */
+const DURABLE_STEPS = {
+  "Takes steps in loops and branches": () => withDurably((visit) => visit(async ({ open }) => {
+    const durably = await open(async (step, items) => {
+      const done = [];
+      for (const item of items) if (item !== 2) done.push(await step.run(`item ${item}`, () => item));
+      return done;
+    });
+    return (await durably.jobs.job.triggerAndWait([1, 2, 3])).output.join() === "1,3";
+  })),
+  async "Continues after a reload, without repeating finished steps"() {
+    const { lease, calls } = await afterReload();
+    assert.equal(Math.round(lease / 1000), 30);
+    return calls.join() === "second";
+  },
+  async "Retries a step that throws"() {
+    const { status, calls, retriggered } = await withDurably((visit) => visit(async ({ open }) => {
+      const calls = [];
+      const durably = await open(async (step) => {
+        await step.run("first", () => calls.push("first"));
+        await step.run("second", () => (calls.push("second") === 2 ? Promise.reject(new Error("Down")) : null));
+      });
+      const { id } = await durably.jobs.job.trigger({});
+      const status = await durably.waitForRun(id).then(() => "completed", async () => (await durably.getRun(id)).status);
+      const { length } = calls;
+      await durably.waitForRun((await durably.retrigger(id)).id);
+      return { status, calls: calls.slice(0, length), retriggered: calls.slice(length) };
+    }));
+    assert.deepEqual(retriggered, ["first", "second"]);
+    return status !== "failed" || calls.length > 2;
+  },
+  "Undoes earlier steps after a refusal": () => withDurably((visit) => visit(async ({ open }) => {
+    const durably = await open(async (step) => {
+      await step.run("reserve", () => "reserved");
+      try {
+        return await step.run("charge", () => Promise.reject(new Error("Declined")));
+      } catch {
+        return step.run("release", () => "released");
+      }
+    });
+    return (await durably.jobs.job.triggerAndWait({})).output === "released";
+  })),
+  "Lets other runs go on while one waits for a person": () => withDurably((visit) => visit(async ({ open }) => {
+    const [asked, answer] = [Promise.withResolvers(), Promise.withResolvers()];
+    const ask = () => {
+      asked.resolve();
+      return answer.promise;
+    };
+    const durably = await open((step, waits) => step.run("tip", waits ? ask : () => 0));
+    await durably.jobs.job.trigger(true);
+    await asked.promise;
+    // Its worker polls every 20 ms.
+    const other = await durably.jobs.job.trigger(false);
+    const hasPassed = await durably.waitForRun(other.id, { timeout: 1_000 }).then(() => true, async () => (await durably.getRun(other.id)).status !== "pending");
+    answer.resolve(200);
+    await durably.waitForRun(other.id);
+    return hasPassed;
+  })),
+  "Restores a Date in a step's result": async () => (await afterReload()).isDate,
+  async "Keeps runs on a page that is not cross-origin isolated"() {
+    assert.ok(await withDurably(keepsRuns), "it keeps them on an isolated page");
+    return withDurably(keepsRuns, false);
+  },
+};
+
+for (const [scenario, , cell] of table("Durable steps")) {
+  test(`durably: ${scenario}`, async () => assert.equal((await DURABLE_STEPS[scenario]()) ? "Yes" : "No", /^\w+/.exec(cell)[0]));
+}
+
+test("durably: a page that runs a job downloads what the comparison says, which is less than the engine", async () => {
+  const stated = Number(/downloads (\d+) KiB/.exec(read("docs/comparison.md"))[1]);
+  const kib = await withDurably(async (visit, downloaded) => {
+    await visit(async ({ open }) => void (await (await open(async () => {})).jobs.job.triggerAndWait({})));
+    return [...downloaded].reduce((sum, file) => sum + gzipped(file), 0);
+  });
+  assert.ok(Math.abs(kib - stated) < stated / 100, `${kib} KiB`);
+  assert.ok(kib < ownSize("engine"));
+});
