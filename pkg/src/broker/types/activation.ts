@@ -73,7 +73,8 @@ export interface Recoverability {
    * After the last attempt. "hold": the message stays first in its key or conversation, as "failed", and the later ones wait until it is retried,
    * cancelled or discarded. "error-queue": the message moves there and the later ones go on. "retry-forever": more attempts, in order, with waits of up to
    * a minute. "rollback": no rounds at all, each failure counts for the poison rule of the queue.
-   * Default: "hold" for a message with a `key` or of a dialog, and "error-queue" for any other and for an occurrence of a series. A system message is then retried every minute.
+   * Default: "hold" for a message with a `key` or of a dialog, and "error-queue" for any other. A system message is then retried every minute.
+   * An occurrence of a series never goes on hold: it moves to the error queue, so that its series goes on.
    */
   finally?: "error-queue" | "retry-forever" | "rollback" | "hold";
 }
