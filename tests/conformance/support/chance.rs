@@ -1,9 +1,9 @@
 //! Chance that is the same in every run of a seed.
 
-/// How many rounds a long test runs: `all` with `ALL_SEEDS=1`, and otherwise a tenth of them.
+/// How many rounds a long test runs: `all` with `QUICK=0`, as in `make test-all`, and otherwise a tenth of them.
 #[allow(dead_code, reason = "the simulation has sizes of its own")]
 pub(crate) fn rounds(all: u64) -> u64 {
-    if std::env::var("ALL_SEEDS").is_ok_and(|value| value == "1") { all } else { all / 10 }
+    if std::env::var("QUICK").is_ok_and(|value| value == "0") { all } else { all / 10 }
 }
 
 /// splitmix64, or a fuzzer's input for as long as that lasts.
