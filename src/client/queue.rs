@@ -219,11 +219,11 @@ impl<T> Queue<T> {
         })
     }
 
-    /// Waits until a message has ended, in any tab. `R` is what its handler returns in `Ok`. It also waits for an
-    /// unknown id, such as one whose transaction has not committed yet.
+    /// Waits until a message has ended, in any tab. `R` is what its handler returns in `Ok`.
     ///
     /// # Errors
-    /// `InvalidArgument` without [`keep_outcomes`](QueueBuilder::keep_outcomes); `ValidationFailed` if the result is no `R`.
+    /// `InvalidArgument` without [`keep_outcomes`](QueueBuilder::keep_outcomes), or if after a second `id` is neither staged,
+    /// pending nor remembered; `ValidationFailed` if the result is no `R`.
     pub async fn outcome<R: DeserializeOwned + 'static>(&self, id: MessageId) -> Result<Outcome<R>> {
         outcome::wait(&self.connection, &self.name, id).await
     }

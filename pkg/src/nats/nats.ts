@@ -49,7 +49,7 @@ export interface NatsOptions {
 /**
  * A transport over NATS JetStream. Messages wait at the server until the far broker has committed them. Several brokers may serve one service: a conversation lives on
  * the first to store a claim for it on the server. A second broker can take the first message again only if the server loses the claim, or the message is still
- * unacknowledged when the claim expires after 30 days. Needs the npm packages @nats-io/nats-core and @nats-io/jetstream, 3.4 or newer, and nats-server 2.9 or newer.
+ * unacknowledged when the claim expires after 30 days. Needs the npm packages @nats-io/nats-core and @nats-io/jetstream, 3.5 or newer, and nats-server 2.9 or newer.
  *
  * What it proves about the sender is the last token of the subject: it is as good as the server's permissions. examples/nats shows how to set them.
  *
