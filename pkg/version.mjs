@@ -8,7 +8,7 @@ writeFileSync("../package.json", readFileSync("../package.json", "utf8").replace
 
 // Cargo would need all crates of these two lock files to update them offline.
 const COPIES = ["examples/leptos/Cargo.lock", "tests/fuzz/Cargo.lock", "docs/bundlers.md", "bench/RESULTS.md", "docs/service-worker.md",
-  "tests/js/fixtures/sync-classic.js", "tests/js/fixtures/sync-module.js", "docs/forms.md", "examples/service-workers/README.md",
+  "tests/js/fixtures/sync-classic.js", "tests/js/fixtures/sync-module.js", "docs/forms.md", "docs/recipes/service-workers.md",
   "tests/integrations/fixtures/rendered-site/layout.html"];
 const COPY = /(?<="pocket-broker"\nversion = "|pocket-broker-|pocket-broker(?:\/fetch)? \| |\.wasm\?|\.js\?)\d.*?(?="|\.tgz| )/g;
 for (const path of COPIES) writeFileSync(`../${path}`, readFileSync(`../${path}`, "utf8").replace(COPY, version));

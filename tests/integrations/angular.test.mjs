@@ -1,4 +1,4 @@
-// The Angular app of examples/angular, with zone.js and Angular's service worker. tests/js/broker/api/zones.test.mjs has the details of zones.
+// The Angular app of docs/recipes/angular, with zone.js and Angular's service worker. tests/js/broker/api/zones.test.mjs has the details of zones.
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { project, run, start } from "./support/project.mjs";
 const NG = "env NG_CLI_ANALYTICS=false NG_FORCE_AUTOCOMPLETE=false ng";
 const LIMIT = { timeout: 120_000 };
 
-const folder = await project("fixtures/angular", "../../examples/angular");
+const folder = await project("fixtures/angular", "../../docs/recipes/angular");
 // Below a path, where a wrong URL of the wasm would show.
 await run(folder, `${NG} build --base-href /notes/`);
 const built = join(folder, "dist/notes/browser");

@@ -1,4 +1,4 @@
-// examples/extension/README.md, as an unpacked Manifest V3 extension in Chromium.
+// docs/recipes/extension.md, as an unpacked Manifest V3 extension in Chromium.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { cp, mkdtemp, readFile, writeFile } from "node:fs/promises";

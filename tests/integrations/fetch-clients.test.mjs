@@ -1,4 +1,4 @@
-// The setups of examples/http-clients/README.md, with the real clients in a Vite build. The server is a stand-in, also for Supabase.
+// The setups of docs/recipes/http-clients.md, with the real clients in a Vite build. The server is a stand-in, also for Supabase.
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";

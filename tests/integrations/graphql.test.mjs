@@ -1,4 +1,4 @@
-// The GraphQL section of examples/http-clients/README.md, against graphql-http.
+// The GraphQL section of docs/recipes/http-clients.md, against graphql-http.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { join } from "node:path";

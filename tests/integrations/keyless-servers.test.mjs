@@ -1,4 +1,4 @@
-// The snippets of examples/backends/README.md (fixtures/your-server) for PocketBase and PostgREST. The servers are stand-ins; PocketBase's client is real.
+// The snippets of docs/recipes/backends.md (fixtures/your-server) for PocketBase and PostgREST. The servers are stand-ins; PocketBase's client is real.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ENTRIES, LIMIT, openClient } from "./support/backends.mjs";

@@ -1,4 +1,4 @@
-// An app with vite-plugin-pwa and its own broker (examples/service-workers/README.md), with the plugin's default build and registration.
+// An app with vite-plugin-pwa and its own broker (docs/recipes/service-workers.md), with the plugin's default build and registration.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { readFile, writeFile } from "node:fs/promises";

@@ -1,4 +1,4 @@
-// The snippets of examples/backends/README.md (fixtures/your-server) for S3, against MinIO on another origin.
+// The snippets of docs/recipes/backends.md (fixtures/your-server) for S3, against MinIO on another origin.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:net";

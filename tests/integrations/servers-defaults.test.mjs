@@ -1,4 +1,4 @@
-// The faults that examples/idempotency/README.md names for each package's defaults. When one of these tests fails after an upgrade, shorten the table.
+// The faults that docs/recipes/idempotency.md names for each package's defaults. When one of these tests fails after an upgrade, shorten the table.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MINUTE, openClient, startServer, upload } from "./support/servers.mjs";

@@ -1,4 +1,4 @@
-// `replay` against three idempotency packages, with the settings of examples/idempotency/README.md.
+// `replay` against three idempotency packages, with the settings of docs/recipes/idempotency.md.
 import assert from "node:assert/strict";
 import { mkdir, symlink } from "node:fs/promises";
 import { join } from "node:path";
@@ -199,15 +199,15 @@ test("Django REST Framework with django-idempotency-key", async (t) => {
   });
 });
 
-test("the JavaScript of examples/idempotency passes the type checker", async () => {
-  const folder = await copy("../../examples/idempotency");
+test("the JavaScript of docs/recipes/idempotency passes the type checker", async () => {
+  const folder = await copy("../../docs/recipes/idempotency");
   await mkdir(join(folder, "node_modules"));
   await symlink(join(ROOT, "tests/js/node_modules/@types"), join(folder, "node_modules/@types"));
   await run(folder, "tsc");
 });
 
-test("each setting in the tables of examples/idempotency/README.md is in the file that its section links to", () => {
-  const sections = read("examples/idempotency/README.md").split("\n### ").slice(1);
+test("each setting in the tables of docs/recipes/idempotency.md is in the file that its section links to", () => {
+  const sections = read("docs/recipes/idempotency.md").split("\n### ").slice(1);
   assert.deepEqual(
     sections.map((section) => section.split(" ")[0]),
     PACKAGES,
@@ -215,7 +215,7 @@ test("each setting in the tables of examples/idempotency/README.md is in the fil
   for (const section of sections) {
     const [module, version] = section.split(/\s/);
     const settings = [...section.matchAll(/^\|.+\|(.+)\|$/gm)].map(([, cell]) => cell).join();
-    const file = read(`examples/idempotency/${/\]\((.+?)\)/.exec(section)[1]}`);
+    const file = read(`docs/recipes/${/\]\((.+?)\)/.exec(section)[1]}`);
     const spans = [...settings.matchAll(/`(.+?)`/g)].map(([, code]) => code);
     assert.ok(spans.length > 0);
     assert.deepEqual(

@@ -1,4 +1,4 @@
-// The components of examples/frameworks/README.md, built by Vite and in its dev server.
+// The components of docs/recipes/frameworks.md, built by Vite and in its dev server.
 import assert from "node:assert/strict";
 import { cp } from "node:fs/promises";
 import { join } from "node:path";

@@ -10,7 +10,7 @@ import { project, start } from "./project.mjs";
 
 export const MINUTE = 60_000;
 
-const folder = await project("fixtures/servers", "../../examples/idempotency");
+const folder = await project("fixtures/servers", "../../docs/recipes/idempotency");
 const { openBroker, replay, testClock, toStoredRequest } = await import(pathToFileURL(join(folder, "client.mjs")));
 
 const COMMANDS = {
@@ -20,7 +20,7 @@ const COMMANDS = {
 };
 export const PACKAGES = Object.keys(COMMANDS);
 
-/** `mode` is "settings" for those of examples/idempotency/README.md, or "defaults". Django servers of one mode share their database. */
+/** `mode` is "settings" for those of docs/recipes/idempotency.md, or "defaults". Django servers of one mode share their database. */
 export const startServer = (t, name, mode) => start(t, folder, `${COMMANDS[name]} ${mode}`);
 
 /** A form with a file of `size` bytes. */

@@ -1,4 +1,4 @@
-/** The code of examples/bulk-endpoint/README.md, in the simulation's browser, where an hour takes a moment. */
+/** The code of docs/recipes/bulk-endpoint.md, in the simulation's browser, where an hour takes a moment. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";

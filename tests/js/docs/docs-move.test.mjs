@@ -1,4 +1,4 @@
-/** The module of examples/move-unsent-changes, move-unsent.js. Each device is an origin, and they share a server. */
+/** The module of docs/recipes/move-unsent-changes.md, move-unsent.js. Each device is an origin, and they share a server. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { buffer } from "node:stream/consumers";

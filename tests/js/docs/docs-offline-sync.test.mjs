@@ -1,4 +1,4 @@
-/** The module of examples/offline-sync/README.md, taken from the page, in several tabs and against a server that refuses or stalls. */
+/** The module of docs/recipes/offline-sync.md, taken from the page, in several tabs and against a server that refuses or stalls. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -10,7 +10,7 @@ import { packedPackage } from "../support/packed.mjs";
 import { ROOT } from "../support/paths.mjs";
 import { serve } from "../support/server.mjs";
 
-const [{ code: RECIPE }] = plan(read("examples/offline-sync/README.md")).programs;
+const [{ code: RECIPE }] = plan(read("docs/recipes/offline-sync.md")).programs;
 /** Only the rule in `headers` keeps a tab that stays open from using the next user's token. */
 const UNGUARDED = RECIPE.replace("current?.user !== user", "current === null");
 

@@ -1,4 +1,4 @@
-/** The shared work of docs/handlers.md and the example bulk-endpoint, which need more than the one page that docs.test.mjs gives a program. */
+/** The shared work of docs/handlers.md and docs/recipes/bulk-endpoint.md, which need more than the one page that docs.test.mjs gives a program. */
 import { newPage, withPages } from "../fixtures/harness.mjs";
 
 withPages("tabs work on different books at once, and one takes over the chapter of a tab that closes", 1, async ([staying]) => {

@@ -1,11 +1,11 @@
-/** `remove` and `correct` of examples/related-records/README.md, taken from the page, against a server that loses answers. */
+/** `remove` and `correct` of docs/recipes/related-records.md, taken from the page, against a server that loses answers. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { launch } from "../support/browsers.mjs";
 import { plan, read } from "../support/code-blocks.mjs";
 import { runExample } from "../support/example.mjs";
 
-const [{ code: RECIPE }] = plan(read("examples/related-records/README.md")).programs;
+const [{ code: RECIPE }] = plan(read("docs/recipes/related-records.md")).programs;
 
 let browser;
 before(async () => {

@@ -1,4 +1,4 @@
-/** The tus module of examples/resumable-upload/README.md, with tus-js-client in the page and @tus/server here. */
+/** The tus module of docs/recipes/resumable-upload.md, with tus-js-client in the page and @tus/server here. */
 import assert from "node:assert/strict";
 import { createHash, randomBytes } from "node:crypto";
 import { EventEmitter, once } from "node:events";

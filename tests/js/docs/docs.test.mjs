@@ -84,7 +84,7 @@ function linksToTestScaffolding(text) {
 
 test("the manual links into tests/ only to test files and pages", () => {
   const found = pages().filter((page) => page.startsWith("docs/") || page === "README.md").flatMap((page) => linksToTestScaffolding(read(page)).map((path) => `${page}: ${path}`));
-  assert.ok(found.length === 0, `Put this code on the page or in examples/:\n${found.join("\n")}`);
+  assert.ok(found.length === 0, `Put this code on the page, in docs/recipes/ or in examples/:\n${found.join("\n")}`);
   for (const link of ["[a](../../tests/js/fixtures/a.test.mjs)", "[a]\n\n[a]: tests/js/support/a.mjs", "[a](../tests)"]) {
     assert.equal(linksToTestScaffolding(link).length, 1, link);
   }

@@ -25,7 +25,7 @@ cpSync(packed, join(project, "node_modules/pocket-broker"), { recursive: true })
 for (const name of ["zod", "valibot", "arktype", "dexie", "idb", "@types"]) symlinkSync(join(modules, name), join(project, "node_modules", name));
 symlinkSync(join(ROOT, "pkg/node_modules/@nats-io"), join(project, "node_modules/@nats-io"));
 // docs.test.mjs runs these pages, but without checking their types.
-for (const [page, path] of [["typescript", "docs/frameworks.md"], ["frameworks", "examples/frameworks/README.md"]]) {
+for (const [page, path] of [["typescript", "docs/frameworks.md"], ["frameworks", "docs/recipes/frameworks.md"]]) {
   const typed = blocks(readPage(path)).filter(({ language, marker }) => language.startsWith("ts") && !marker.startsWith("from:"));
   writeFileSync(join(project, `libraries/docs-${page}.tsx`), typed.map(({ code }) => code).join(""));
 }

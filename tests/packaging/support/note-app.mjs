@@ -1,4 +1,4 @@
-// What the tests of examples/frameworks/README.md do with its component, in any framework.
+// What the tests of docs/recipes/frameworks.md do with its component, in any framework.
 import assert from "node:assert/strict";
 import { readFile, writeFile } from "node:fs/promises";
 import { text } from "node:stream/consumers";

@@ -446,7 +446,7 @@ test("both entries are loaded without touching a global, so that a server may do
 });
 
 test("the page about service workers shows what is tested here", async () => {
-  const page = await readFile(join(ROOT, "docs/service-worker.md"), "utf8") + await readFile(join(ROOT, "examples/service-workers/README.md"), "utf8");
+  const page = await readFile(join(ROOT, "docs/service-worker.md"), "utf8") + await readFile(join(ROOT, "docs/recipes/service-workers.md"), "utf8");
   const shown = [...page.matchAll(/^```js\n(.*?)^```$/gms)].map(([, code]) => code);
-  for (const name of ["sync-shop.js", "sync-module.js", "sync-classic.js", "sync-page.js", "sync-push.js"]) assert.ok(shown.includes(await fixture(name)), `neither docs/service-worker.md nor examples/service-workers/README.md shows ${name} as it is`);
+  for (const name of ["sync-shop.js", "sync-module.js", "sync-classic.js", "sync-page.js", "sync-push.js"]) assert.ok(shown.includes(await fixture(name)), `neither docs/service-worker.md nor docs/recipes/service-workers.md shows ${name} as it is`);
 });
