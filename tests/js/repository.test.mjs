@@ -1,5 +1,6 @@
 /** Files of the repository that must agree with each other. Needs no browser. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
@@ -41,6 +42,19 @@ test("git tracks no file that wasm-pack writes, and `make build` restores the ma
 
 test("webdriver.json leaves it to each driver to find its browser", () => {
   for (const [name, { binary }] of Object.entries(readJson("webdriver.json"))) assert.equal(binary, undefined, name);
+});
+
+test("each folder of examples/ is listed, and has code and the commands that start it", () => {
+  const files = execFileSync("git", ["ls-files", "examples/*/*"], { cwd: ROOT, encoding: "utf8" }).trim().split("\n");
+  const folders = Map.groupBy(files, (file) => file.split("/")[1]);
+  const listed = [...read("examples/README.md").matchAll(/\]\(([\w-]+)\/README\.md\)/g)].map(([, name]) => name);
+  assert.deepEqual(new Set(folders.keys()), new Set(listed));
+  for (const [name, own] of folders) {
+    const hasCode = own.some((file) => /\.(m?js|tsx?|rs)$/.test(file));
+    const readme = read(`examples/${name}/README.md`);
+    const hasCommands = readme.includes(`<!-- starts: examples/${name},`) || readme.includes(`\`make ${name}\``);
+    assert.ok(hasCode && hasCommands, `examples/${name} does not run. Code to copy belongs in docs/recipes/.`);
+  }
 });
 
 /** The layers of pkg/src/broker, lowest first. A name stands for a folder and for a loose file: "react" is react/ and react.ts. */
