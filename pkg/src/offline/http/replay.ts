@@ -48,7 +48,7 @@ export interface Kept { readonly copy: Response | undefined; readonly result?: R
  */
 export function replay(options?: ReplayOptions): Handler<StoredRequest> {
   const settings = replayOptions(options);
-  const { isSuperseded, onReplace } = supersedingInQueue();
+  const { isSuperseded, onReplace } = supersedingInQueue(settings.request !== undefined);
   const askUser: AskUser = async ({ url, method, headers }) => settings.hasHeaders ? subjectOf(await settings.headers(url, { method, headers })) : undefined;
   return replayWith(() => settings, async (message) => isSuperseded(message) ? { known: { superseded: true } } : {}, onReplace, askUser);
 }

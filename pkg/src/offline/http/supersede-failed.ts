@@ -26,14 +26,14 @@ const isOlder = (one: Queued, newer: Queued): boolean =>
     ? one.messageEnqueueTime < newer.messageEnqueueTime
     : one.messageEnqueueTime <= newer.messageEnqueueTime;
 
-export function supersedingInQueue(): Superseding {
+/** With `mayRewrite`, one stored URL such as /notes/:id can stand for another resource in each key. */
+export function supersedingInQueue(mayRewrite: boolean): Superseding {
   const successes: Queued[] = [];
+  const wouldUndo = (one: Queued, newer: Queued): boolean =>
+    isOlder(one, newer) && (!mayRewrite || one.key === newer.key) && supersedes(newer.body, one.body);
   return {
     isSuperseded(message): boolean {
-      return (
-        hasFailedBefore(message) &&
-        successes.some((newer) => isOlder(message, newer) && supersedes(newer.body, message.body))
-      );
+      return hasFailedBefore(message) && successes.some((newer) => wouldUndo(message, newer));
     },
     async onReplace(message, { failures }): Promise<void> {
       const { body } = message.body;
@@ -43,7 +43,7 @@ export function supersedingInQueue(): Superseding {
       if (methodOf(message.body) === "POST") return;
       // The handler fails a marked request again, without sending it.
       for (const failed of ((await failures?.list()) ?? []) as Queued[])
-        if (isOlder(failed, message) && supersedes(message.body, failed.body))
+        if (wouldUndo(failed, message))
           await failures?.retryWith(failed.messageId, { ...failed.body, superseded: true });
     },
   };

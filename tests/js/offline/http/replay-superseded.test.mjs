@@ -49,6 +49,29 @@ forReplay("a later write supersedes a failed one that would undo it, and no retr
   }
 });
 
+forReplay("with the option request, a write supersedes only the requests of its key", async (h, _, t) => {
+  const request = (given, { key }) => new Request(given.url.replace(":id", key), { method: "PUT" });
+  const write = { url: `${location.origin}/api/notes/:id`, method: "PUT", headers: {} };
+  for (const [key, sent] of [
+    ["2", ["1", "2", "1"]],
+    ["1", ["1", "1"]],
+  ]) {
+    const server = t.scriptedServer(422, 200);
+    const { broker } = await t.open();
+    const handler = t.replay({ fetch: server.fetch, request });
+    const drain = () => broker.drain("requests", handler, { recoverability: { finally: "error-queue" } });
+    await broker.enqueue("requests", write, { key: "1" });
+    await broker.enqueue("requests", write, { key });
+    await drain();
+    await broker.retryNow("requests");
+    await drain();
+    h.equal(
+      server.requests.map(({ url }) => url.at(-1)),
+      sent,
+    );
+  }
+});
+
 forReplay("a retry does not send a PUT over a later POST to its URL", async (h, _, t) => {
   const server = t.scriptedServer(422, 200);
   const { broker } = await t.open();
