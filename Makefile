@@ -311,7 +311,7 @@ lint-python:
 	@.ci/tools python
 	target/python/bin/ruff check --no-cache
 	cd examples/inspections/server && "$(CURDIR)/target/python/bin/mypy" --cache-dir "$(CURDIR)/target/mypy" .
-	cd examples/idempotency && "$(CURDIR)/target/python/bin/mypy" --cache-dir "$(CURDIR)/target/mypy-idempotency" .
+	cd docs/recipes/idempotency && "$(CURDIR)/target/python/bin/mypy" --cache-dir "$(CURDIR)/target/mypy-idempotency" .
 
 .PHONY: lint-workflows format
 # actionlint on the workflows for GitHub Actions.

@@ -138,7 +138,7 @@ test("every example's commands are typed here, or by its own test", () => {
   const source = read("tests/packaging/readme.check.mjs");
   const examples = readmes.filter((file) => startingBlock(read(file))).map((file) => file.split("/")[1]);
   const untyped = examples.filter((example) => !source.includes(`("${example}")`));
-  assert.deepEqual(untyped, ["leptos"]);
+  assert.deepEqual(untyped, ["http-store", "leptos"]);
 });
 
 test("every make command of a README has its target, and its FILES exist", () => {

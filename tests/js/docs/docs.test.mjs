@@ -12,6 +12,7 @@ import { launch } from "../support/browsers.mjs";
 import { blocks, pages, plan, read, statedOutput } from "../support/code-blocks.mjs";
 import { runExample } from "../support/example.mjs";
 import { ROOT } from "../support/paths.mjs";
+import { onlyInTestAll } from "../support/quick.mjs";
 
 let browser;
 before(async () => { browser = await launch(process.env.BROWSER || "chromium"); });
@@ -45,8 +46,9 @@ for (const page of pages().filter((path) => path.includes(process.env.PAGE ?? ""
   if (blocks(read(page)).length === 0) continue;
   const { programs, shell, problems } = plan(read(page));
   test(`${page}: every block is accounted for`, () => assert.deepEqual(problems, []));
-  for (const { line, code } of programs) test(`${page}:${line} runs and prints what it states`, () => check(isFailing(page) ? listening(code) : code));
-  if (shell.length > 0) test(`${page}: its commands install the package`, () => install(shell));
+  const options = { skip: page !== "README.md" && onlyInTestAll };
+  for (const { line, code } of programs) test(`${page}:${line} runs and prints what it states`, options, () => check(isFailing(page) ? listening(code) : code));
+  if (shell.length > 0) test(`${page}: its commands install the package`, options, () => install(shell));
 }
 
 test("the errors page is what `node site/errors.mjs` generates", () => assert.equal(read("docs/errors.md"), errorsPage()));

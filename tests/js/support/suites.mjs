@@ -67,6 +67,7 @@ const IN_CHROMIUM_ALONE = [
 /** These need no browser, so they run once. */
 const WITHOUT_BROWSER = [
   "docs-bulk",
+  "docs-http-store",
   "forms-slow",
   "maintainer-links",
   "programs",
@@ -214,6 +215,7 @@ const SLOW = [
   "watch",
   // Tests of the project's own files and scripts.
   "docs-bulk",
+  "docs-http-store",
   "shipped",
   "soak",
   "test-all",
