@@ -7,9 +7,20 @@ function ignore(event) {
   event.stopPropagation();
 }
 
-/** The second click would repeat the action, or hit the control that has moved under the pointer. @param {MouseEvent} event */
-function ignoreSecondClick(event) {
-  if (event.detail > 1) ignore(event);
+/** The control that the last click has used. @type {Element | null} */
+let used = null;
+
+/**
+ * In a quick series of clicks, the later ones count only on the same control, and only if that is an input or has
+ * `data-repeats`. Otherwise they would repeat what can be done once, or hit what has moved under the pointer.
+ * @param {MouseEvent} event
+ */
+function ignoreStrayClick(event) {
+  const target = /** @type {Element} */ (event.target);
+  const control = target.closest("label")?.control ?? target.closest("button, input");
+  const isRepeat = control === used && control?.matches("input, [data-repeats]");
+  if (event.detail > 1 && !isRepeat) ignore(event);
+  else used = control;
 }
 
 /** `required` accepts spaces, so a form is validated again without them. @param {SubmitEvent} event */
@@ -45,6 +56,6 @@ function notePress({ button, target }) {
   });
 }
 
-addEventListener("click", ignoreSecondClick, { capture: true });
+addEventListener("click", ignoreStrayClick, { capture: true });
 addEventListener("submit", trimFields, { capture: true });
 addEventListener("pointerdown", notePress, { capture: true });

@@ -134,8 +134,11 @@ export function showParts(isElsewhere) {
 /** A message, and where it goes. @param {string} what @param {string} destination */
 const named = (what, destination) => cell("t-name", what, " ", el("span", { class: "t-to" }, `to ${placeOf(destination)}`));
 
+/** The actions that postpone a message add up. */
+const REPEATING = ["minute", "hour"];
+
 /** @param {string} what @param {readonly (readonly [action: string, label: string, spoken?: string])[]} actions */
-const buttons = (what, actions) => actions.map(([action, label, spoken = label]) => el("button", { type: "button", class: "small", "data-action": action, "aria-label": `${spoken}: ${what}` }, label));
+const buttons = (what, actions) => actions.map(([action, label, spoken = label]) => el("button", { type: "button", class: "small", "data-action": action, "aria-label": `${spoken}: ${what}`, ...(REPEATING.includes(action) && { "data-repeats": "" }) }, label));
 
 /** @param {DelayedMessage} message */
 function createWaiting({ destination, body }) {

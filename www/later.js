@@ -1,5 +1,6 @@
 // @ts-check
 // Opens the queues by one clock or the other, and wires the controls.
+import * as actions from "./actions.js";
 import { testClock } from "./broker.js";
 import { byId, setText } from "./dom.js";
 import { wireErrorQueue } from "./error-queue.js";
@@ -26,19 +27,19 @@ const ENDED = "The series has ended: no more occurrences follow.";
 /** What is open now: while the clock is switched, the next one. @type {Promise<Open>} */
 let current;
 
-/** Runs one action and says what came of it. What is due by a clock that stands still is done at once. @param {string} what @param {(open: Open) => Promise<void>} action */
-async function act(what, action) {
-  try {
-    const open = await current;
-    await action(open);
-    await open.clock?.advance(0);
-  } catch (error) {
-    logRefusal(what, error);
-  }
+/** What is due by a clock that stands still is done right after the action. @param {(open: Open) => Promise<void>} action */
+async function withOpen(action) {
+  const open = await current;
+  await action(open);
+  await open.clock?.advance(0);
 }
 
+/** @param {string} what @param {(open: Open) => Promise<void>} action */
+const act = (what, action) => actions.act(what, () => withOpen(action));
+/** @type {typeof act} */
+const actInTurn = (what, action) => actions.actInTurn(what, () => withOpen(action));
 /** @param {string} id @param {string} what @param {(open: Open) => Promise<void>} action */
-const onPress = (id, what, action) => byId(id).addEventListener("click", () => void act(what, action));
+const onPress = (id, what, action) => actions.onPress(id, what, () => withOpen(action));
 /** @param {string} id */
 const valueOf = (id) => /** @type {HTMLInputElement | HTMLSelectElement} */ (byId(id)).value;
 /** @param {Open} open */
@@ -58,29 +59,27 @@ function wireSchedule() {
     instant.disabled = !isInstant;
     if (isInstant && !instant.value) instant.value = localText(nowOf(open) + HOUR);
   }));
-  byId("schedule-form").addEventListener("submit", (event) => {
-    event.preventDefault();
-    void act("Schedule", async (open) => {
-      const text = valueOf("text");
-      const delay = Number(valueOf("when"));
-      const at = valueOf("when") === "at" ? new Date(instant.value) : new Date(nowOf(open) + delay);
-      await later.schedule(open.broker, valueOf("destination"), text, valueOf("when") === "at" ? { deliverAt: at } : { delay });
-      log(`“${text}” is stored, and is due ${at.getTime() > nowOf(open) ? `at ${moment(at, nowOf(open))}` : "now"}.`);
-    });
-  });
+  actions.onSubmit("text", "Schedule", (text) => withOpen(async (open) => {
+    const delay = Number(valueOf("when"));
+    const at = valueOf("when") === "at" ? new Date(instant.value) : new Date(nowOf(open) + delay);
+    await later.schedule(open.broker, valueOf("destination"), text, valueOf("when") === "at" ? { deliverAt: at } : { delay });
+    log(`“${text}” is stored, and is due ${at.getTime() > nowOf(open) ? `at ${moment(at, nowOf(open))}` : "now"}.`);
+  }));
   byId("waiting").addEventListener("click", (event) => {
     const { row, action } = pressed(event);
     const messageId = row?.dataset.message;
     if (!row || !messageId || !action) return;
     const what = `“${row.dataset.what}”`;
-    void act(action === "cancel" ? `Cancel ${what}` : `Reschedule ${what}`, async (open) => {
+    void actInTurn(action === "cancel" ? `Cancel ${what}` : `Reschedule ${what}`, async (open) => {
       const { delayed } = open.broker;
       const tooLate = `${what} is not waiting any more, so nothing has changed.`;
       if (action === "cancel") {
         logResult(await delayed.cancel(messageId), row.dataset.series ? ENDED : `${what} is cancelled: it will not be delivered.`, tooLate);
         return;
       }
-      const at = action === "now" ? nowOf(open) : Math.max(Number(row.dataset.time), nowOf(open)) + (JUMPS[action]?.ms ?? 0);
+      // The row may not show the last click yet.
+      const stored = (await delayed.select().toArray()).find((message) => message.messageId === messageId);
+      const at = action === "now" ? nowOf(open) : Math.max(stored?.time.getTime() ?? 0, nowOf(open)) + (JUMPS[action]?.ms ?? 0);
       logResult(await delayed.reschedule(messageId, at), `${row.dataset.series ? "The next occurrence of " : ""}${what} is rescheduled to ${moment(new Date(at), nowOf(open))}.`, tooLate);
     });
   });
@@ -122,7 +121,7 @@ function wireClock() {
   });
   byId("jumps").addEventListener("click", (event) => {
     const jump = JUMPS[pressed(event).action ?? ""];
-    if (jump) void act(`Jump ${jump.name}`, async ({ broker, clock, view }) => {
+    if (jump) void actInTurn(`Jump ${jump.name}`, async ({ broker, clock, view }) => {
       if (!clock) return;
       const before = (await broker.stats()).delayedDispatched;
       await clock.advance(jump.ms);
@@ -223,7 +222,7 @@ function wireBreaking() {
     });
   }
   // The view logs a retried message as it is delivered.
-  wireErrorQueue((what, action) => act(what, ({ broker }) => action(broker)));
+  wireErrorQueue((action) => withOpen(({ broker }) => action(broker)));
 }
 
 // ── the page ──

@@ -1,5 +1,6 @@
 // @ts-check
 // Opens the shop, plays the first order when there is nothing yet, and wires the controls.
+import { act, actInTurn, onPress, onSubmit } from "./actions.js";
 import { deleteBroker } from "./broker.js";
 import { byId, setText } from "./dom.js";
 import { COUNTER, DATABASE, KITCHEN } from "./names.js";
@@ -31,15 +32,6 @@ async function firstOrder(broker) {
   log("The database was empty, so the page placed and confirmed one example order. Its conversation is still open.", { kind: "note" });
 }
 
-/** Runs one action and says what came of it. @param {string} what @param {() => Promise<void>} action */
-async function act(what, action) {
-  try {
-    await action();
-  } catch (error) {
-    logRefusal(what, error);
-  }
-}
-
 /** @param {EndResult} result */
 function ended({ discarded, archived }) {
   if (archived === 0) return "";
@@ -51,22 +43,19 @@ const archiveCopy = () => /** @type {HTMLInputElement} */ (byId("archive-copy"))
 /** @param {Broker} broker */
 function wireCounter(broker) {
   const form = /** @type {HTMLFormElement} */ (byId("order-form"));
-  form.addEventListener("submit", (event) => {
-    event.preventDefault();
+  onSubmit("dish", "Place the order", async (dish) => {
     const fields = new FormData(form);
-    const order = { dish: String(fields.get("dish")), count: Number(fields.get("count")) };
-    void act("Place the order", async () => {
-      const handle = await shop.placeOrder(broker, order, String(fields.get("conversation")));
-      const info = await broker.conversation(handle).info();
-      log(`The counter sent an order in conversation ${shortId(info?.conversationId ?? handle)}: ${order.count} × ${order.dish}.`);
-    });
+    const order = { dish, count: Number(fields.get("count")) };
+    const handle = await shop.placeOrder(broker, order, String(fields.get("conversation")));
+    const info = await broker.conversation(handle).info();
+    log(`The counter sent an order in conversation ${shortId(info?.conversationId ?? handle)}: ${order.count} × ${order.dish}.`);
   });
 
-  byId("counter-receive").addEventListener("click", () => void act("Receive the next answer", async () => {
+  onPress("counter-receive", "Receive the next answer", async () => {
     const answer = await shop.receiveAnswer(broker);
     if (answer) log(received(answer, "The counter"));
     else log("Nothing is ready for the counter. Confirm an order in the kitchen first.", { kind: "note" });
-  }));
+  }, actInTurn);
 
   wireConversations("counter-talks", {
     end: async (handle, id) => log(`The counter ended conversation ${id}${ended(await shop.end(broker, handle, { archive: archiveCopy() }))}.`),
@@ -84,6 +73,8 @@ function wireKitchen(broker) {
   const receive = byId("kitchen-receive");
   receive.addEventListener("click", () => {
     if (receive.getAttribute("aria-disabled") === "true") return;
+    // At once: there is one tray, so a second transaction must not begin while the first one receives.
+    receive.setAttribute("aria-disabled", "true");
     void act("The kitchen’s transaction", async () => {
       try {
         const { choice, message } = await shop.takeOrder(broker, chooseOnTray);
@@ -91,6 +82,7 @@ function wireKitchen(broker) {
         else if (choice === "drop") log("The transaction was rolled back. The message can be received again.");
         else log(`${received(message, "The kitchen")} ${{ confirm: "Confirmed", reject: "Rejected: ended with an error", end: "Ended", nothing: "" }[choice]}, committed.`);
       } finally {
+        receive.removeAttribute("aria-disabled");
         clearTray();
       }
     });
@@ -139,15 +131,15 @@ function wireQueue(broker, id, queue, refresh) {
 
 /** @param {Broker} broker */
 function wirePage(broker) {
-  byId("purge").addEventListener("click", () => void act("Empty the archive", async () => {
+  onPress("purge", "Empty the archive", async () => {
     const gone = await broker.purgeArchive(Date.now() + 1);
     logResult(gone, `${counted(gone, "message")} deleted from the archive.`, "The archive is already empty.");
-  }));
-  byId("start-over").addEventListener("click", () => void act("Start over", async () => {
+  });
+  onPress("start-over", "Start over", async () => {
     await broker.close();
     await deleteBroker(DATABASE);
     location.reload();
-  }));
+  });
   broker.addEventListener("message-dropped", logDropped);
   broker.addEventListener("queue-disabled", ({ detail }) => log(`${detail.queue} was switched off after five rollbacks in a row. The button above its messages switches it on.`, { kind: "note" }));
   broker.addEventListener("close", ({ detail }) => {

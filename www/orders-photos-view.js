@@ -1,5 +1,6 @@
 // @ts-check
 // The photos on the page: their controls, those that wait or are under way, and those that the server has. File names are put in as text.
+import { act, onPress } from "./actions.js";
 import { byId, el, keyed, noteMore, ROWS, setText } from "./dom.js";
 import { afterClick } from "./input.js";
 import { addPhoto, cancelPhoto, nameOf, retryPhotos, watchPhotos } from "./orders-photos.js";
@@ -101,10 +102,9 @@ async function retry(broker) {
 /**
  * Wires the controls, and shows the pending photos from now on.
  * @param {Broker} broker
- * @param {(what: string, action: () => Promise<void>) => Promise<void>} act runs an action, and logs its error
  * @returns {() => void} shows them again, after the network was switched
  */
-export function livePhotos(broker, act) {
+export function livePhotos(broker) {
   const chooser = /** @type {HTMLInputElement} */ (byId("photo-file"));
   byId("choose-photo").addEventListener("click", () => chooser.click());
   chooser.addEventListener("change", () => {
@@ -113,8 +113,8 @@ export function livePhotos(broker, act) {
     chooser.value = "";
     if (file) void act("Choose a photo", () => add(broker, file));
   });
-  byId("sample-photo").addEventListener("click", () => void act("Add a sample", () => add(broker, samplePicture())));
-  byId("retry-photos").addEventListener("click", () => void act("Try now", () => retry(broker)));
+  onPress("sample-photo", "Add a sample", () => add(broker, samplePicture()));
+  onPress("retry-photos", "Try now", () => retry(broker));
   byId("photos").addEventListener("click", ({ target }) => {
     const row = /** @type {HTMLElement} */ (target).closest("button")?.closest("li");
     if (row) void act("Cancel", () => cancel(broker, row));

@@ -1,5 +1,6 @@
 // @ts-check
 // Opens the order book, gives it its way to the server, and wires the controls.
+import { act, onPress, onSubmit } from "./actions.js";
 import { byId, setText } from "./dom.js";
 import { wireErrorQueue } from "./error-queue.js";
 import * as book from "./orders-book.js";
@@ -20,17 +21,6 @@ const TRANSMITTER = "pocket-broker-orders:transmitter";
 /** Orders that leave together are told together. */
 const TOGETHER = 200;
 
-/** Runs one action and says what came of it. @param {string} what @param {() => Promise<void>} action */
-async function act(what, action) {
-  try {
-    await action();
-  } catch (error) {
-    logRefusal(what, error);
-  }
-}
-
-/** @param {string} id @param {string} what @param {() => Promise<void>} action */
-const onPress = (id, what, action) => byId(id).addEventListener("click", () => void act(what, action));
 /** @param {string} id */
 const valueOf = (id) => /** @type {HTMLInputElement | HTMLSelectElement} */ (byId(id)).value;
 
@@ -57,20 +47,17 @@ async function attempt(broker) {
 
 /** @param {Broker} broker */
 function wireBook(broker) {
-  byId("order-form").addEventListener("submit", (event) => {
-    event.preventDefault();
-    const order = { table: valueOf("table"), dish: valueOf("dish"), count: Number(valueOf("portions")) };
-    void act("Place the order", async () => {
-      await book.placeOrder(broker, order);
-      log(`${book.orderName(order)} for ${order.table} is stored.`);
-    });
+  onSubmit("dish", "Place the order", async (dish) => {
+    const order = { table: valueOf("table"), dish, count: Number(valueOf("portions")) };
+    await book.placeOrder(broker, order);
+    log(`${book.orderName(order)} for ${order.table} is stored.`);
   });
   onPress("attempt", "Try now", () => attempt(broker));
   onPress("take", "Receive all", async () => {
     const count = await book.takeReceipts(broker);
     logResult(count, `${counted(count, "receipt")} received.`, "There is no receipt to receive.");
   });
-  wireErrorQueue((what, action) => act(what, () => action(broker)), "waits to be sent again");
+  wireErrorQueue((action) => action(broker), "waits to be sent again");
 }
 
 /** @param {Broker} broker */
@@ -128,7 +115,7 @@ async function start() {
     document.title = `Tab ${tab} · ${document.title}`;
     const broker = await book.openBook();
     const view = liveBook(broker, (error) => logRefusal("Reading the order book", error));
-    const showPhotos = livePhotos(broker, act);
+    const showPhotos = livePhotos(broker);
     const board = watchBoard((found) => {
       byId("no-server").hidden = true;
       const { network } = outcome;

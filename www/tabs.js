@@ -1,5 +1,6 @@
 // @ts-check
 // Opens the queues that the tabs share, and wires the controls.
+import { act, actInTurn, onPress } from "./actions.js";
 import { byId, setText } from "./dom.js";
 import { wireErrorQueue } from "./error-queue.js";
 import * as jobs from "./tabs-jobs.js";
@@ -17,18 +18,6 @@ const tab = crypto.randomUUID().slice(0, 4);
 const input = (id) => /** @type {HTMLInputElement} */ (byId(id));
 /** @param {string} id */
 const numberIn = (id) => Number(/** @type {HTMLInputElement | HTMLSelectElement} */ (byId(id)).value);
-
-/** Runs one action and says what came of it. @param {string} what @param {() => Promise<void>} action */
-async function act(what, action) {
-  try {
-    await action();
-  } catch (error) {
-    logRefusal(what, error);
-  }
-}
-
-/** @param {string} id @param {string} what @param {() => Promise<void>} action */
-const onPress = (id, what, action) => byId(id).addEventListener("click", () => void act(what, action));
 
 /** Why new work will not start here, if it won't. */
 function idleHint() {
@@ -121,12 +110,12 @@ function wireWork(broker, refresh) {
 
 /** @param {Broker} broker */
 function wirePoison(broker) {
-  onPress("fail-once", "Roll back once", () => jobs.failOnce(broker));
-  onPress("fail-until-off", "Roll back until off", () => jobs.failUntilOff(broker));
+  onPress("fail-once", "Roll back once", () => jobs.failOnce(broker), actInTurn);
+  onPress("fail-until-off", "Roll back until off", () => jobs.failUntilOff(broker), actInTurn);
   onPress("succeed", "Receive and commit", async () => {
     const count = await jobs.succeedOnce(broker);
     logResult(count, "Received and committed: the counter is back at 0.", `The queue ${jobs.FRAGILE} is empty. “Roll back once” adds a message.`);
-  });
+  }, actInTurn);
   onPress("fragile-on", "Switch the queue on", async () => {
     await broker.alterQueue(jobs.FRAGILE, { status: "on" });
     log(`The queue ${jobs.FRAGILE} is on again, and its counter is back at 0.`);
@@ -153,7 +142,7 @@ async function start() {
     const broker = await jobs.openJobs();
     const view = liveTabs(broker, (error) => logRefusal("Reading the queues", error));
     wireJobs(broker);
-    wireErrorQueue((what, action) => act(what, () => action(broker)), "went back to the front of its lane");
+    wireErrorQueue((action) => action(broker), "went back to the front of its lane");
     wirePoison(broker);
     wirePage(broker);
     await view.showNow();

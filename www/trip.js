@@ -1,5 +1,6 @@
 // @ts-check
 // Opens the saga of the trips, and wires the controls.
+import { act, onPress, onSubmit } from "./actions.js";
 import { deleteBroker, openBroker } from "./broker.js";
 import { byId, setText } from "./dom.js";
 import { afterClick } from "./input.js";
@@ -21,37 +22,25 @@ const outcome = document.documentElement.dataset;
 
 /** @param {Trips} trips */
 function wireBooking(trips) {
-  const field = /** @type {HTMLInputElement} */ (byId("destination"));
-  byId("trip-form").addEventListener("submit", async (event) => {
-    event.preventDefault();
-    const destination = field.value;
-    // At once, so that a second submit has nothing to book.
-    field.value = "";
+  onSubmit("destination", "Book", async (destination) => {
     const id = crypto.randomUUID();
-    try {
-      await trips.start(id, { destination });
-      log(`${tripName(destination, id)} is stored, and its booking begins.`);
-    } catch (error) {
-      field.value ||= destination;
-      logRefusal("Book", error);
-    }
+    await trips.start(id, { destination });
+    log(`${tripName(destination, id)} is stored, and its booking begins.`);
   });
 }
 
 /** @param {Trips} trips */
 function wireRuns(trips) {
-  byId("trips").addEventListener("click", async (event) => {
+  byId("trips").addEventListener("click", (event) => {
     const button = /** @type {Element} */ (event.target).closest("button");
     const id = button?.closest("li")?.dataset.key;
     if (!button || !id || button.getAttribute("aria-disabled") === "true") return;
     const action = /** @type {"confirm" | "cancel" | "retry" | "abandon"} */ (button.dataset.action);
     const what = button.getAttribute("aria-label") ?? action;
-    try {
+    void act(what, async () => {
       const isInTime = await (action === "confirm" ? trips.signal(id, "confirm") : trips[action](id));
       if (!isInTime) log(`${what}: too late, the trip has moved on.`, { kind: "note" });
-    } catch (error) {
-      logRefusal(what, error);
-    }
+    });
   });
 }
 
@@ -66,15 +55,11 @@ function wireSwitches() {
 
 /** @param {Broker} broker */
 function wirePage(broker) {
-  byId("start-over").addEventListener("click", async () => {
-    try {
-      await broker.close();
-      await deleteBroker(DATABASE);
-      await resetRecords();
-      location.reload();
-    } catch (error) {
-      logRefusal("Start over", error);
-    }
+  onPress("start-over", "Start over", async () => {
+    await broker.close();
+    await deleteBroker(DATABASE);
+    await resetRecords();
+    location.reload();
   });
   broker.addEventListener("message-failed", ({ detail }) => {
     // A refused undo is logged as its trip gets stuck.

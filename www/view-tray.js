@@ -28,7 +28,6 @@ export function chooseOnTray(message) {
   const what = message.body === undefined ? typeName(message.messageTypeName) : `${typeName(message.messageTypeName)}: ${summary(message)}`;
   setText(byId("tray-what"), `${what} (conversation ${shortId(message.conversationId)})`);
   tray.hidden = false;
-  byId("kitchen-receive").setAttribute("aria-disabled", "true");
   tray.focus({ preventScroll: true });
   tray.scrollIntoView({ block: "nearest" });
   return new Promise((resolve) => { chosen = resolve; });
@@ -37,9 +36,7 @@ export function chooseOnTray(message) {
 /** Takes the tray away and gives the focus back. */
 export function clearTray() {
   const tray = byId("tray");
-  const receive = byId("kitchen-receive");
   chosen = undefined;
-  receive.removeAttribute("aria-disabled");
-  if (tray.contains(document.activeElement)) receive.focus({ preventScroll: true });
+  if (tray.contains(document.activeElement)) byId("kitchen-receive").focus({ preventScroll: true });
   tray.hidden = true;
 }

@@ -82,18 +82,102 @@ onPage("a double click is one action, even if the first has finished and another
   await showsWaiting(page, ["b", "c"]);
   await click(page, 1);
   await showsWaiting(page, ["c"]);
+});
 
-  const submits = { ...FORMS, "tabs.html": { submit: "#jobs-form button" } };
-  for (const [path, { field, submit }] of Object.entries(submits)) {
-    await visit(page, path);
-    await countEvents(page, "submit");
-    await page.hover(submit);
-    for (const clickCount of [1, 2]) {
-      if (field) await fill(page, field, "Tea");
-      await click(page, clickCount);
+onPage(
+  "a form sends its text once, after a double click or Enter twice, and keeps a text that is refused",
+  async (page) => {
+    const twice = {
+      async click({ submit }) {
+        await page.hover(submit);
+        for (const clickCount of [1, 2]) await click(page, clickCount);
+      },
+      async enter({ field }) {
+        await page.focus(field);
+        await page.keyboard.press("Enter");
+        await page.keyboard.press("Enter");
+      },
+    };
+    for (const [path, form] of Object.entries(FORMS)) {
+      await visit(page, path);
+      let rows = await count(page, form.rows);
+      for (const [how, submit] of Object.entries(twice)) {
+        await fill(page, form.field, how);
+        await submit(form);
+        await until(page, (field) => document.querySelector(field).value === "", form.field);
+        // A duplicate would be stored before this one.
+        await fill(page, form.field, `after ${how}`);
+        await clickInPage(page, form.submit);
+        const isListed = (rows, text) =>
+          [...document.querySelectorAll(rows)].some((row) => row.textContent.includes(text));
+        await until(page, isListed, form.rows, `after ${how}`);
+        rows += 2;
+        assert.equal(await count(page, form.rows), rows, `${path}, ${how}`);
+      }
     }
-    assert.equal(await events(page), 1, path);
+
+    await visit(page, "later.html");
+    await press(page, "#reminders-switch");
+    await showsCount(page, '#reminders-state[data-state="off"]', 1);
+    await fill(page, "#text", "Tea");
+    await press(page, FORMS["later.html"].submit);
+    await showsCount(page, '#log > [data-kind="note"]:first-child', 1);
+    assert.equal(await page.$eval("#text", (field) => field.value), "Tea");
+  },
+);
+
+onPage("each quick click on a repeatable action counts", async (page) => {
+  /** All before the page can answer the first, and numbered as the browser numbers a quick series. */
+  async function clicks(selector, times) {
+    await until(page, (selector) => document.querySelector(selector)?.checkVisibility(), selector);
+    await page.$eval(
+      selector,
+      (control, times) => {
+        for (let detail = 1; detail <= times; detail += 1) {
+          control.dispatchEvent(new MouseEvent("click", { detail, bubbles: true, cancelable: true }));
+        }
+      },
+      times,
+    );
   }
+
+  await clicks('#kitchen-talks [data-action="ready"]', 3);
+  await showsCount(page, '#counter-rows [data-type="Ready"][data-status="1"]', 3);
+  await clicks("#counter-receive", 3);
+  await showsCount(page, '#counter-rows [data-type="Ready"][data-status="0"]', 3);
+  await clicks("#archive-copy", 2);
+  assert.equal(await count(page, "#archive-copy:checked"), 0);
+
+  await visit(page, "tabs.html");
+  await press(page, "#paused");
+  await clicks("#fail-once", 5);
+  await shows(() => page.$eval("#rollbacks", (meter) => meter.value), 5);
+  await clicks("#add-bad", 2);
+  await clicks("#jobs-form button", 2);
+  await until(page, () => document.querySelectorAll("#rows tbody tr").length === 2 + 2 * 9);
+
+  await scheduleForLater(page, "a");
+  const due = () => page.$eval("#waiting tbody tr", (row) => Number(row.dataset.time));
+  const before = await due();
+  await clicks('#waiting [data-action="minute"]', 3);
+  await shows(due, before + 3 * 60_000);
+  await press(page, "#own-clock");
+  await showsCount(page, "#log > li", 5);
+  const now = () => page.$eval("#clock", (face) => Date.parse(face.dateTime));
+  const stopped = await now();
+  await clicks('#jumps [data-action="minute"]', 3);
+  await shows(now, stopped + 3 * 60_000);
+});
+
+onPage("a second press of Receive leaves the first message on the tray", async (page) => {
+  await add(page, "index.html", "Tea");
+  await page.$eval("#kitchen-receive", (button) => {
+    button.click();
+    button.click();
+  });
+  await press(page, '#tray [data-choice="confirm"]');
+  await showsCount(page, '#counter-rows tr[data-status="1"]', 1);
+  assert.equal(await count(page, '#log > [data-kind="note"]:not(:last-child)'), 0, "no second receive");
 });
 
 onPage("a click counts and the focus stays while the rows change", async (page) => {
@@ -106,13 +190,14 @@ onPage("a click counts and the focus stays while the rows change", async (page) 
   await showsWaiting(page, ["a"]);
 
   await visit(page, "index.html");
-  const { rows, submit } = FORMS["index.html"];
+  const { field, rows, submit } = FORMS["index.html"];
   const pressed = `${rows}[data-handle="${await page.$eval(rows, (row) => row.dataset.handle)}"]`;
   await page.hover(`${pressed} [data-action="end"]`);
   await page.mouse.down();
   // Each order puts a row above the pressed one. The later ones give the page time to read the first.
   for (let order = 0; order < 4; order += 1) {
     const entries = await count(page, "#log > li");
+    await fill(page, field, "Tea");
     await clickInPage(page, submit);
     await showsCount(page, "#log > li", entries + 1);
     await page.evaluate(() => new Promise(requestAnimationFrame));
