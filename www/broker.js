@@ -9,7 +9,6 @@ export { testClock } from "../pkg/dist/testing.js";
 /** @typedef {import("../pkg/dist/index.js").Message} Message */
 /** @typedef {import("../pkg/dist/index.js").ConversationEndpoint} ConversationEndpoint */
 /** @typedef {import("../pkg/dist/index.js").QueueInfo} QueueInfo */
-/** @typedef {import("../pkg/dist/index.js").EndResult} EndResult */
 /** @typedef {import("../pkg/dist/index.js").FailedMessage} FailedMessage */
 /** @typedef {import("../pkg/dist/index.js").Activation} Activation */
 /** @typedef {import("../pkg/dist/index.js").DelayedMessage} DelayedMessage */

@@ -13,10 +13,33 @@ Object.assign(byId("unsent"), { offline, texts: { heading: "Unsent orders", refu
 /** @type {HTMLInputElement} */
 const input = byId("dish");
 
-/** @param {string} text @param {{ isProblem?: boolean }} [options] @returns {void} */
-function say(text, { isProblem = false } = {}) {
+/** @typedef {{ state: "sending" | "sent" | "saved" | "problem" | "", text: string, messageId?: string }} Outcome */
+
+/** @type {Outcome} */
+const NOTHING = { state: "", text: "" };
+/** What became of the last order when it was placed. */
+let last = NOTHING;
+
+/** A saved order may since have been sent, refused or discarded, in any tab. @returns {Outcome} */
+function currentOutcome() {
+  const { unsent } = offline;
+  if (last.state !== "saved" && last.state !== "") return last;
+  if (unsent.error) return { state: "problem", text: "This browser’s storage can’t be read." };
+  const isWaiting = unsent.getSnapshot()?.some((row) => row.messageId === last.messageId && row.state !== "failed");
+  return isWaiting ? last : NOTHING;
+}
+
+/** @returns {void} */
+function showOutcome() {
+  const { state, text } = currentOutcome();
   setText(byId("outcome"), text);
-  byId("outcome").classList.toggle("problem", isProblem);
+  byId("outcome").dataset.state = state;
+}
+
+/** @param {Outcome["state"]} state @param {string} text @param {string} [messageId] @returns {void} */
+function say(state, text, messageId) {
+  last = { state, text, messageId };
+  showOutcome();
 }
 
 /** Only this server's 422 has a body that is meant for users. @param {number} status @param {string} [body] @returns {string} */
@@ -24,16 +47,17 @@ const reasonFor = (status, body) => (status === 422 && body ? body : "The server
 
 /** @param {string} dish @returns {Promise<void>} */
 async function place(dish) {
-  say("Sending…");
+  say("sending", "Sending…");
   const response = await offline.fetch(ORDERS, {
     method: "POST",
     headers: { "Content-Type": "application/json" },
     body: JSON.stringify({ dish }),
   });
   // A direct refusal is not queued, so the dish stays in the form.
-  if (!response.ok) return say(`Refused: ${reasonFor(response.status, await response.text())}`, { isProblem: true });
+  if (!response.ok) return say("problem", `Refused: ${reasonFor(response.status, await response.text())}`);
   input.value = "";
-  say(isQueued(response) ? `Saved on this device: ${dish}` : `Sent: ${dish}`);
+  if (isQueued(response)) say("saved", `Saved on this device: ${dish}`, (await response.json()).messageId);
+  else say("sent", `Sent: ${dish}`);
   void showServer();
 }
 
@@ -45,15 +69,14 @@ byId("order-form").addEventListener("submit", async (event) => {
   await place(input.value).catch((error) => {
     // An error's own message is written for developers.
     console.warn(error);
-    say("The order could not be sent or saved. Try again.", { isProblem: true });
+    say("problem", "The order could not be sent or saved. Try again.");
   });
   input.readOnly = false;
 });
 
 offline.unsent.subscribe((requests) => {
-  if (offline.unsent.error) say("This browser’s storage can’t be read.", { isProblem: true });
+  showOutcome();
   byId("inspect").hidden = !requests?.length;
-  if (requests?.length === 0 && byId("outcome").textContent?.startsWith("Saved")) say("");
   void showServer();
 });
 

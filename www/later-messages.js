@@ -1,7 +1,7 @@
 // @ts-check
 // What the page schedules, and where to. Everything here talks to the broker only; nothing here touches the page.
 import { deleteBroker, openBroker } from "./broker.js";
-import { chooseStore, forgetElsewhere, ownStore, usesStore } from "./later-store.js";
+import { chooseStore, forgetElsewhere, leftElsewhere, ownStore, usesStore } from "./later-store.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
 /** @typedef {import("./broker.js").TestClock} TestClock */
@@ -58,7 +58,7 @@ export async function forgetEverything(broker) {
   await forgetElsewhere();
 }
 
-/** Whether it was scheduled while the custom store was in use. @param {import("./broker.js").DelayedMessage} message */
+/** Whether it was scheduled while the custom store was in use. @param {Waiting} message */
 export const isForStore = ({ headers }) => headers.Store === "custom";
 
 /** The broker does not tell which messages still have to reach the custom store, so the page marks them. */
@@ -76,6 +76,36 @@ export async function schedule(broker, destination, text, time) {
   if (destination === REMINDERS) return broker.enqueue(REMINDERS, text, options);
   const conversation = await broker.beginDialog({ from: DESK.service, to: OFFICE.service, reuse: "notes" });
   return conversation.send("DEFAULT", text, options);
+}
+
+/**
+ * A scheduled message that has not arrived. Only at the place "schedule" can the broker move or cancel it.
+ * @typedef {Pick<import("./broker.js").DelayedMessage, "messageId" | "destination" | "time" | "headers" | "body" | "numberOfRetries">
+ *   & { place: "schedule" | "unused-store" | "transmission" }} Waiting
+ */
+
+/**
+ * The messages that have not arrived, the next one first, and their number. The list may stop after `limit`.
+ * @param {Broker} broker
+ * @param {number} limit
+ */
+export async function readWaiting(broker, limit) {
+  const [scheduled, count, elsewhere, held] = await Promise.all([
+    broker.delayed.select({ limit }).toArray(),
+    broker.delayed.count(),
+    leftElsewhere(broker.name),
+    // A due message for a queue that is off leaves the schedule, and waits here.
+    broker.transmissionQueue().toArray(),
+  ]);
+  /** @type {Waiting[]} */
+  const all = [
+    ...held.map((row) => ({ ...row, destination: row.toService, time: row.enqueueTime, numberOfRetries: 0, place: /** @type {const} */ ("transmission") })),
+    ...scheduled.map((message) => ({ ...message, place: /** @type {const} */ ("schedule") })),
+    ...elsewhere.map((message) => ({ ...message, place: /** @type {const} */ ("unused-store") })),
+  ];
+  // A message that is moving can be in two places.
+  const waiting = all.filter((one, index) => all.findIndex(({ messageId }) => messageId === one.messageId) === index);
+  return { waiting: waiting.sort((one, other) => one.time.getTime() - other.time.getTime()), count: count + waiting.length - scheduled.length };
 }
 
 /** A key has one series, however many tabs start it. Another rule replaces it. @param {Broker} broker @param {string} rule */

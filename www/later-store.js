@@ -39,6 +39,21 @@ export function ownStore(now) {
   return store;
 }
 
+/** Only for reading, beside the broker's own instance. */
+const reader = indexedDbStore(ELSEWHERE);
+
+/**
+ * What the store holds while it is not in use. The broker then knows nothing of it.
+ * @param {string} brokerName
+ * @returns {Promise<import("./broker.js").DelayedMessage[]>}
+ */
+export async function leftElsewhere(brokerName) {
+  if (usesStore()) return [];
+  const { signal } = new AbortController();
+  await reader.initialize(brokerName, "none", signal);
+  return reader.select({}, signal);
+}
+
 /** Deletes the other database, for every tab. @returns {Promise<void>} */
 export const forgetElsewhere = () => new Promise((resolve, reject) => {
   const request = indexedDB.deleteDatabase(ELSEWHERE);

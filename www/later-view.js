@@ -2,14 +2,15 @@
 // Reads what waits, what has arrived and what failed, and shows it. Whatever a message says is put in as text.
 import { isBrokerError, MessageStatus } from "./broker.js";
 import { byId, cell, el, fillLongTable, READ_LIMIT, ROWS, setText } from "./dom.js";
-import { CONVERSATION, DESK, isForStore, OFFICE, REMINDERS, SERIES } from "./later-messages.js";
+import { CONVERSATION, DESK, isForStore, OFFICE, readWaiting, REMINDERS, SERIES } from "./later-messages.js";
 import { usesStore } from "./later-store.js";
 import { keepLooking } from "./live.js";
+import { showQueueNotices } from "./queue-notices.js";
 import { log } from "./view-log.js";
 import { clock, counted, moment, remaining } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
-/** @typedef {import("./broker.js").DelayedMessage} DelayedMessage */
+/** @typedef {import("./later-messages.js").Waiting} Waiting */
 /** @typedef {import("./broker.js").Message} Message */
 /** @typedef {import("./broker.js").FailedMessage} FailedMessage */
 
@@ -44,10 +45,9 @@ async function readSeries(broker) {
 
 /** @param {Broker} broker */
 async function read(broker) {
-  const [queues, waiting, count, reminders, office, failed, series] = await Promise.all([
+  const [queues, { waiting, count }, reminders, office, failed, series] = await Promise.all([
     broker.queues(),
-    broker.delayed.select({ limit: ROWS }).toArray(),
-    broker.delayed.count(),
+    readWaiting(broker, ROWS),
     rowsOf(broker, REMINDERS),
     rowsOf(broker, OFFICE.queue),
     broker.failed({ limit: READ_LIMIT }).toArray(),
@@ -80,9 +80,11 @@ function logDeliveries(arrived, now) {
 /** @param {import("./broker.js").Repeat} repeat one of the page's two rules */
 const ruleText = ({ every, at }) => every === undefined ? `${at} on Mon–Fri` : `Every ${every / 3_600_000} h`;
 
-/** @param {Found["series"]} series @param {number} now */
-function showSeries({ next, last, count }, now) {
-  setText(byId("series"), next?.repeat && next.dueAt ? `${ruleText(next.repeat)}. Next: ${moment(next.dueAt, now)}.` : "No series is waiting.");
+/** @param {Found} found @param {number} now */
+function showSeries({ series: { next, last, count }, waiting }, now) {
+  const isElsewhere = waiting.some(({ destination, place }) => destination === SERIES.queue && place === "unused-store");
+  const without = isElsewhere ? "A series waits in the custom store, which is off." : "No series is waiting.";
+  setText(byId("series"), next?.repeat && next.dueAt ? `${ruleText(next.repeat)}. Next: ${moment(next.dueAt, now)}.` : without);
   const times = last.flatMap(({ scheduledFor }) => scheduledFor ? moment(scheduledFor, now) : []);
   const arrivals = byId("occurrences");
   arrivals.dataset.count = String(count);
@@ -90,16 +92,18 @@ function showSeries({ next, last, count }, now) {
 }
 
 /** @param {Found} found @param {number} now */
-function show({ queues, waiting, count, arrived, failed, series, stats }, now) {
-  showSeries(series, now);
+function show(found, now) {
+  const { queues, waiting, count, arrived, failed, stats } = found;
+  showSeries(found, now);
+  showQueueNotices(queues);
   // The series keeps its row, and so the focus, from one occurrence to the next.
-  fillLongTable("waiting", waiting, { key: ({ messageId, destination }) => destination === SERIES.queue ? destination : messageId, create: createWaiting, update: (row, message) => updateWaiting(row, message, stats.breakers, now), total: count, rest: byId("waiting-title") });
+  fillLongTable("waiting", waiting, { key: ({ messageId, destination, place }) => destination === SERIES.queue && place === "schedule" ? destination : messageId, create: createWaiting, update: (row, message) => updateWaiting(row, message, found, now), total: count, rest: byId("waiting-title") });
   fillLongTable("arrived", arrived, { key: (row) => row.messageId, create: (row) => createArrived(row, now), update: () => {}, rest: byId("arrived-title") });
   fillLongTable("failed", failed, { key: ({ messageId }) => messageId, create: createFailed, update: () => {}, rest: byId("failed-title") });
   logDeliveries(arrived, now);
   const take = byId("take");
   take.hidden = arrived.length === 0 && document.activeElement !== take;
-  setText(byId("stats"), `${counted(count, "message")} waiting, ${stats.delayedDispatched} delivered by this tab on this clock.`);
+  setText(byId("stats"), `${counted(count, "message")} waiting, ${stats.delayedDispatched} dispatched by this tab on this clock.`);
   showPart("reminders", queues.some(({ name }) => name === REMINDERS), ["exists", "dropped"], ["Drop the queue", "Create it again"]);
   showPart("desk", queues.some(({ name, isReceiveEnabled }) => name === DESK.queue && isReceiveEnabled), ["on", "off"], ["Switch it off", "Switch it on"]);
   for (const [name, state] of Object.entries(stats.breakers)) {
@@ -140,7 +144,7 @@ const REPEATING = ["minute", "hour"];
 /** @param {string} what @param {readonly (readonly [action: string, label: string, spoken?: string])[]} actions */
 const buttons = (what, actions) => actions.map(([action, label, spoken = label]) => el("button", { type: "button", class: "small", "data-action": action, "aria-label": `${spoken}: ${what}`, ...(REPEATING.includes(action) && { "data-repeats": "" }) }, label));
 
-/** @param {DelayedMessage} message */
+/** @param {Waiting} message */
 function createWaiting({ destination, body }) {
   const what = String(body);
   const isSeries = destination === SERIES.queue;
@@ -151,17 +155,39 @@ function createWaiting({ destination, body }) {
     cell("t-do", ...buttons(what, [["now", "Now", `Deliver now${once}`], ["minute", "+1 min", `+1 min later${once}`], ["hour", "+1 h", `+1 h later${once}`], ["cancel", isSeries ? "End series" : "Cancel"]])));
 }
 
-/** What keeps a message from being delivered on time, if anything. @param {DelayedMessage} message @param {Found["stats"]["breakers"]} breakers @param {number} now */
-function obstacle(message, { store, fetch }, now) {
-  if (isForStore(message) && !usesStore()) return "Needs the custom store. Switch “Use a custom store” on.";
-  if (message.time.getTime() > now || (store === "disarmed" && fetch === "disarmed")) return "";
-  return `${usesStore() ? "The custom store" : "Reading due messages"} failed. Delivery resumes within 10 s of the repair.`;
+const OBSTACLES = {
+  "store-off": "Needs the custom store. Switch “Use a custom store” on.",
+  "desk-off": `Its sender’s queue, ${DESK.queue}, is off.`,
+  "queue-off": "The queue that it goes to is off.",
+  "store-failed": "The custom store failed. Delivery resumes within 10 s of the repair.",
+  "fetch-failed": "Reading due messages failed. Delivery resumes within 10 s of the repair.",
+  "dispatch-failed": "Delivering it failed. It is tried again.",
+};
+
+/**
+ * What keeps a message from being delivered on time, if anything.
+ * @param {Waiting} message @param {Found} found @param {number} now
+ * @returns {keyof typeof OBSTACLES | undefined}
+ */
+function obstacleOf(message, { queues, stats: { breakers } }, now) {
+  const isOff = (/** @type {string} */ queue) => queues.some(({ name, isEnqueueEnabled }) => name === queue && !isEnqueueEnabled);
+  const isOnConversation = placeOf(message.destination) === CONVERSATION;
+  if (message.place === "transmission") return "queue-off";
+  if (message.place === "unused-store" || (isForStore(message) && !usesStore())) return "store-off";
+  if (isOnConversation && isOff(DESK.queue)) return "desk-off";
+  if (isOff(isOnConversation ? OFFICE.queue : message.destination)) return "queue-off";
+  if (message.numberOfRetries > 0 && breakers.dispatch !== "disarmed") return "dispatch-failed";
+  if (message.time.getTime() > now || (breakers.store === "disarmed" && breakers.fetch === "disarmed")) return undefined;
+  return usesStore() ? "store-failed" : "fetch-failed";
 }
 
-/** @param {HTMLElement} row @param {DelayedMessage} message @param {Found["stats"]["breakers"]} breakers @param {number} now */
-function updateWaiting(row, message, breakers, now) {
-  const { messageId, time, numberOfRetries } = message;
-  setText(row.querySelector(".t-why"), obstacle(message, breakers, now) || (row.dataset.series ? "Only this occurrence can be moved." : ""));
+/** @param {HTMLElement} row @param {Waiting} message @param {Found} found @param {number} now */
+function updateWaiting(row, message, found, now) {
+  const { messageId, time, numberOfRetries, place } = message;
+  const obstacle = obstacleOf(message, found, now);
+  row.dataset.obstacle = obstacle ?? "";
+  setText(row.querySelector(".t-why"), obstacle ? OBSTACLES[obstacle] : row.dataset.series ? "Only this occurrence can be moved." : "");
+  for (const button of row.querySelectorAll("button")) button.hidden = place !== "schedule";
   row.dataset.message = messageId;
   row.dataset.time = String(time.getTime());
   countdown(row, now);

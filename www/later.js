@@ -8,6 +8,7 @@ import { failDelivering, failFetching } from "./later-fault.js";
 import * as later from "./later-messages.js";
 import { CHOICE, chooseStore, failStore, usesStore } from "./later-store.js";
 import { liveLater, showPart, showParts } from "./later-view.js";
+import { wireQueueNotices } from "./queue-notices.js";
 import { log, logDropped, logRefusal, logResult } from "./view-log.js";
 import { counted, moment, reason } from "./words.js";
 
@@ -98,7 +99,7 @@ function wireSeries() {
       log("The series is stored. Wait for it, or move the clock.");
     });
   });
-  onPress("stop-series", "Stop the series", async ({ broker }) => logResult(await later.stopSeries(broker), ENDED, "There is no series to stop."));
+  onPress("stop-series", "Stop the series", async ({ broker }) => logResult(await later.stopSeries(broker), ENDED, "There is no series that this tab can stop."));
 }
 
 /** The button that was pressed in a table, and its row. @param {Event} event */
@@ -126,7 +127,7 @@ function wireClock() {
       const before = (await broker.stats()).delayedDispatched;
       await clock.advance(jump.ms);
       const count = (await broker.stats()).delayedDispatched - before;
-      log(`The clock jumped ${jump.name}. ${count === 0 ? "Nothing was delivered on the way." : `On the way ${counted(count, "message was", "messages were")} delivered.`}`);
+      log(`The clock jumped ${jump.name}. ${count === 0 ? "Nothing was dispatched on the way." : `On the way ${counted(count, "message was", "messages were")} dispatched.`}`);
       view.tick();
     });
   });
@@ -221,6 +222,7 @@ function wireBreaking() {
       log(isWhole ? FAULTS[name].mended : FAULTS[name].broken);
     });
   }
+  wireQueueNotices((action) => withOpen(({ broker }) => action(broker)));
   // The view logs a retried message as it is delivered.
   wireErrorQueue((action) => withOpen(({ broker }) => action(broker)));
 }
@@ -266,7 +268,7 @@ async function start() {
       await later.forgetEverything(open.broker);
       location.reload();
     });
-    const count = await broker.delayed.count();
+    const { count } = await later.readWaiting(broker, 1);
     if (count > 0) log(`${counted(count, "message was", "messages were")} still waiting from an earlier visit.`, { kind: "note" });
     setText(byId("state"), "");
     const panels = byId("panels");

@@ -4,6 +4,7 @@ import { act, actInTurn, onPress, onSubmit } from "./actions.js";
 import { deleteBroker } from "./broker.js";
 import { byId, setText } from "./dom.js";
 import { COUNTER, DATABASE, KITCHEN } from "./names.js";
+import { logQueueDisabled, wireQueueNotices } from "./queue-notices.js";
 import * as shop from "./shop.js";
 import { liveView } from "./view.js";
 import { log, logDropped, logRefusal, logResult } from "./view-log.js";
@@ -11,7 +12,6 @@ import { chooseOnTray, clearTray, wireTray } from "./view-tray.js";
 import { counted, reason, received, shortId } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
-/** @typedef {import("./broker.js").EndResult} EndResult */
 
 /** For whoever waits for the page: "done" once a conversation has run over IndexedDB, or rows of an earlier visit were read. */
 const outcome = document.documentElement.dataset;
@@ -23,19 +23,31 @@ async function firstOrder(broker) {
     broker.select(COUNTER.queue, { limit: 1 }).first(),
     broker.select(KITCHEN.queue, { limit: 1 }).first(),
     broker.archive({ limit: 1 }).first(),
+    // The example order could not pass a queue that is off.
+    broker.queues().then((queues) => queues.find((queue) => !queue.isReceiveEnabled)),
   ]);
   if (known.some((found) => found !== undefined)) {
-    log("Found the conversations of your last visit, read from IndexedDB.", { kind: "note" });
+    log("Found the queues of your last visit, read from IndexedDB.", { kind: "note" });
     return;
   }
   await shop.playFirstOrder(broker);
   log("The database was empty, so the page placed and confirmed one example order. Its conversation is still open.", { kind: "note" });
 }
 
-/** @param {EndResult} result */
-function ended({ discarded, archived }) {
-  if (archived === 0) return "";
-  return ` (${counted(archived, "message")} archived${discarded > 0 ? `, ${discarded} unread` : ""})`;
+/**
+ * Logs that a side has ended, and what the archive now has of that side. The result of `endConversation` would not do:
+ * its count lacks the undelivered messages.
+ * @param {Broker} broker
+ * @param {string} handle
+ * @param {string} text without its full stop
+ * @param {{ isErrorSent?: boolean, steps?: string[] }} [how] `isErrorSent` is absent after a plain end
+ */
+async function logEnd(broker, handle, text, { isErrorSent, steps = [] } = {}) {
+  const archived = (await broker.archive({ conversation: handle }).toArray()).length;
+  const copies = archived === 0 ? "" : ` (${counted(archived, "message")} archived)`;
+  if (isErrorSent === undefined) return log(`${text}${copies}.`, { data: { archived } });
+  const error = isErrorSent ? "It sent an Error." : "The other side had already ended, so no Error was sent.";
+  log(`${text}${copies}. ${error}`, { steps, data: { archived, isErrorSent } });
 }
 
 const archiveCopy = () => /** @type {HTMLInputElement} */ (byId("archive-copy")).checked;
@@ -58,11 +70,14 @@ function wireCounter(broker) {
   }, actInTurn);
 
   wireConversations("counter-talks", {
-    end: async (handle, id) => log(`The counter ended conversation ${id}${ended(await shop.end(broker, handle, { archive: archiveCopy() }))}.`),
+    end: async (handle, id) => {
+      await broker.endConversation(handle, { archive: archiveCopy() });
+      await logEnd(broker, handle, `The counter ended conversation ${id}`);
+    },
     undo: async (handle, id) => {
-      const { steps, ...result } = await shop.undoOrders(broker, handle, archiveCopy());
-      if (steps.length > 0) log(`The counter undid the retained messages of conversation ${id}, newest first, and ended it with an error${ended(result)}.`, { steps });
-      else log(`The counter had retained nothing to undo in conversation ${id}, and ended it with an error${ended(result)}.`, { kind: "note" });
+      const result = await shop.undoOrders(broker, handle, archiveCopy());
+      const undid = result.steps.length > 0 ? "undid its retained messages, newest first" : "had retained nothing to undo";
+      await logEnd(broker, handle, `The counter ${undid}, and ended conversation ${id}`, result);
     },
   });
 }
@@ -77,10 +92,11 @@ function wireKitchen(broker) {
     receive.setAttribute("aria-disabled", "true");
     void act("The kitchen’s transaction", async () => {
       try {
-        const { choice, message } = await shop.takeOrder(broker, chooseOnTray);
+        const { choice, message, isErrorSent } = await shop.takeOrder(broker, chooseOnTray);
         if (!message) log("Nothing is ready for the kitchen. Place an order at the counter first.", { kind: "note" });
         else if (choice === "drop") log("The transaction was rolled back. The message can be received again.");
-        else log(`${received(message, "The kitchen")} ${{ confirm: "Confirmed", reject: "Rejected: ended with an error", end: "Ended", nothing: "" }[choice]}, committed.`);
+        else if (choice === "confirm") log(`${received(message, "The kitchen")} Confirmed, committed.`);
+        else await logEnd(broker, message.conversationHandle, `${received(message, "The kitchen")} ${choice === "reject" ? "Rejected" : "Ended"}, committed`, { isErrorSent });
       } finally {
         receive.removeAttribute("aria-disabled");
         clearTray();
@@ -91,8 +107,10 @@ function wireKitchen(broker) {
   /** @param {string} handle @param {string} id @param {boolean} rejected */
   async function end(handle, id, rejected) {
     if (await shop.isHeld(broker, handle)) log(`Conversation ${id} is in an open transaction. It ends after you commit or roll back.`, { kind: "note" });
-    const result = await shop.end(broker, handle, { rejected });
-    log(`The kitchen ended conversation ${id}${rejected ? " with an error" : ""}${ended(result)}.`);
+    let isErrorSent;
+    if (rejected) isErrorSent = await shop.reject(broker, handle);
+    else await broker.endConversation(handle);
+    await logEnd(broker, handle, `The kitchen ended conversation ${id}`, { isErrorSent });
   }
   wireConversations("kitchen-talks", {
     ready: async (handle, id) => { await shop.sayReady(broker, handle); log(`The kitchen sent Ready in conversation ${id}.`); },
@@ -115,17 +133,13 @@ function wireConversations(table, actions) {
   });
 }
 
-/** Retention and the queue's own switch. @param {Broker} broker @param {"counter" | "kitchen"} id @param {string} queue @param {() => void} refresh */
-function wireQueue(broker, id, queue, refresh) {
+/** @param {Broker} broker @param {"counter" | "kitchen"} id @param {string} queue @param {() => void} refresh */
+function wireRetention(broker, id, queue, refresh) {
   const retention = /** @type {HTMLInputElement} */ (byId(`${id}-retention`));
   retention.addEventListener("change", () => void act(`Retention of ${queue}`, async () => {
     const on = retention.checked;
     await broker.alterQueue(queue, { retention: on });
     log(on ? `${queue} keeps messages from now on.` : `${queue} keeps no further messages; those already kept stay until this side ends.`);
-  }).finally(refresh));
-  byId(`${id}-off`).querySelector("button")?.addEventListener("click", () => void act(`Switch ${queue} on`, async () => {
-    await broker.alterQueue(queue, { status: "on" });
-    log(`${queue} is on again.`);
   }).finally(refresh));
 }
 
@@ -141,7 +155,8 @@ function wirePage(broker) {
     location.reload();
   });
   broker.addEventListener("message-dropped", logDropped);
-  broker.addEventListener("queue-disabled", ({ detail }) => log(`${detail.queue} was switched off after five rollbacks in a row. The button above its messages switches it on.`, { kind: "note" }));
+  broker.addEventListener("queue-disabled", logQueueDisabled);
+  wireQueueNotices((action) => action(broker));
   broker.addEventListener("close", ({ detail }) => {
     byId("panels").inert = true;
     setText(byId("state"), `The broker was closed (${detail.reason}). Reload the page to go on.`);
@@ -154,8 +169,8 @@ async function start() {
     const view = liveView(broker, (error) => logRefusal("Reading the queues", error));
     wireCounter(broker);
     wireKitchen(broker);
-    wireQueue(broker, "counter", COUNTER.queue, view.refresh);
-    wireQueue(broker, "kitchen", KITCHEN.queue, view.refresh);
+    wireRetention(broker, "counter", COUNTER.queue, view.refresh);
+    wireRetention(broker, "kitchen", KITCHEN.queue, view.refresh);
     wirePage(broker);
     await firstOrder(broker);
     await view.showNow();

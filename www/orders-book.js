@@ -42,17 +42,19 @@ export function routeOrders(broker, tab, told) {
   return broker.route({ service: FAR, transport });
 }
 
-/** Where the tab that transmits tells the others what its last request got; the key in localStorage. */
-const LAST_STATUS = "pocket-broker-orders:status";
+/** Where the tab that transmits tells the others what a table's last request got; the key in localStorage. @param {string} table */
+const statusKey = (table) => `pocket-broker-orders:status:${table}`;
 
-/** 0 if there was no answer. */
-export const lastStatus = () => Number(localStorage.getItem(LAST_STATUS));
+/** 0 if there was no answer. @param {string} table */
+export const lastStatus = (table) => Number(localStorage.getItem(statusKey(table)));
 
 /** @type {typeof fetch} */
-function fetchAndNote(...call) {
-  const answer = fetch(...call);
+function fetchAndNote(url, init) {
+  const answer = fetch(url, init);
+  /** @param {number} status */
+  const note = (status) => localStorage.setItem(statusKey(JSON.parse(String(init?.body)).table), String(status));
   // A note that can't be stored must not fail the order.
-  answer.then(({ status }) => status, () => 0).then((status) => localStorage.setItem(LAST_STATUS, String(status))).catch(() => {});
+  answer.then(({ status }) => status, () => 0).then(note).catch(() => {});
   return answer;
 }
 

@@ -3,6 +3,7 @@
 import { byId, cell, conversationMark, el, fillLongTable, READ_LIMIT, ROWS, setText } from "./dom.js";
 import { keepLooking } from "./live.js";
 import { BOOK, lastStatus, orderName, PHOTOS } from "./orders-book.js";
+import { showQueueNotices } from "./queue-notices.js";
 import { counted, moment, remaining } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
@@ -13,11 +14,6 @@ import { counted, moment, remaining } from "./words.js";
 /** @typedef {import("./orders-server.js").OfferedOrder} OfferedOrder */
 
 const TICK = 250;
-
-/** The tables by their endpoints, as far as their orders were seen. @type {Map<string, string>} */
-const tables = new Map();
-/** @param {string} handle */
-export const tableOf = (handle) => tables.get(handle) ?? "A table";
 
 /** The broker's reason is for developers: a browser can't tell it why a request failed, so it lists every cause. This page knows. @param {number} status of the last answer, or 0 */
 export function whyWaiting(status) {
@@ -37,19 +33,20 @@ async function firstWaiting(broker) {
 
 /** @param {Broker} broker */
 async function read(broker) {
-  const [waiting, receipts, failed, stats] = await Promise.all([
+  const [waiting, receipts, failed, stats, queues] = await Promise.all([
     firstWaiting(broker),
     broker.select(BOOK, { status: 1, reverse: true, limit: READ_LIMIT }).toArray(),
     broker.failed({ limit: READ_LIMIT }).toArray(),
     broker.stats(),
+    broker.queues(),
   ]);
   // A held photo has its own list.
-  return { waiting, receipts, failed: failed.filter(({ failedQueue }) => failedQueue !== PHOTOS), stats };
+  return { waiting, receipts, failed: failed.filter(({ failedQueue }) => failedQueue !== PHOTOS), stats, queues };
 }
 
 /** @param {Awaited<ReturnType<typeof read>>} found */
-function showBook({ waiting, receipts, failed, stats }) {
-  for (const { conversationHandle, body } of waiting) tables.set(conversationHandle, String(body?.table));
+function showBook({ waiting, receipts, failed, stats, queues }) {
+  showQueueNotices(queues);
   fillLongTable("waiting", waiting, { key: (row) => `${row.conversationHandle} ${row.messageSequenceNumber}`, create: createWaiting, update: updateWaiting, total: stats.transmissionQueued, rest: byId("waiting-title") });
   fillLongTable("receipts", receipts, { key: ({ messageId }) => messageId, create: createReceipt, update: () => {}, rest: byId("receipts-title") });
   fillLongTable("failed", failed, { key: ({ messageId }) => messageId, create: createFailed, update: () => {}, rest: byId("failed-title") });
@@ -78,12 +75,14 @@ function createWaiting({ messageSequenceNumber, body }) {
 }
 
 /** @param {HTMLElement} row @param {TransmissionRow} found */
-function updateWaiting(row, { attempts, nextAttempt, transmissionStatus }) {
+function updateWaiting(row, { attempts, nextAttempt, transmissionStatus, body }) {
   row.dataset.time = String(nextAttempt?.getTime() ?? 0);
   row.dataset.attempts = String(attempts);
   setText(row.querySelector(".value"), times(attempts, "not yet"));
+  const status = lastStatus(body?.table);
+  row.dataset.status = String(status);
   const isHeldUp = attempts > 0 || document.documentElement.dataset.network === "off";
-  setText(row.querySelector(".t-why"), transmissionStatus && (isHeldUp ? whyWaiting(lastStatus()) : "Waits for its turn."));
+  setText(row.querySelector(".t-why"), transmissionStatus && (isHeldUp ? whyWaiting(status) : "Waits for its turn."));
   countdown(row);
 }
 

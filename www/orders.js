@@ -7,7 +7,8 @@ import * as book from "./orders-book.js";
 import { retryPhotos, sendPhotos } from "./orders-photos.js";
 import { livePhotos, showOfferedPhotos } from "./orders-photos-view.js";
 import { watchBoard } from "./orders-server.js";
-import { liveBook, showBoard, tableOf, whyWaiting } from "./orders-view.js";
+import { liveBook, showBoard, whyWaiting } from "./orders-view.js";
+import { wireQueueNotices } from "./queue-notices.js";
 import { log, logDropped, logRefusal, logResult } from "./view-log.js";
 import { counted, reason } from "./words.js";
 
@@ -57,6 +58,7 @@ function wireBook(broker) {
     const count = await book.takeReceipts(broker);
     logResult(count, `${counted(count, "receipt")} received.`, "There is no receipt to receive.");
   });
+  wireQueueNotices((action) => action(broker));
   wireErrorQueue((action) => action(broker), "waits to be sent again");
 }
 
@@ -70,7 +72,10 @@ function wireEvents(broker) {
       left = 0;
     }, TOGETHER);
   });
-  broker.addEventListener("transmission-failed", ({ detail }) => log(`${tableOf(detail.conversationHandle)} is waiting. ${whyWaiting(book.lastStatus())}`, { kind: "note" }));
+  broker.addEventListener("transmission-failed", ({ detail }) => act("Reading the order book", async () => {
+    const table = (await broker.transmissionQueue({ conversation: detail.conversationHandle }).first())?.body?.table;
+    if (table) log(`${table} is waiting. ${whyWaiting(book.lastStatus(table))}`, { kind: "note" });
+  }));
   broker.addEventListener("message-failed", ({ detail }) => {
     if (detail.queue === book.PHOTOS) return;
     const error = /** @type {{ message?: string }} */ (detail.error);

@@ -56,8 +56,7 @@ export function undoOrders(broker, handle, archive) {
     // Not `tx.retained`: it rejects once retention is off, although the queue keeps what it has retained.
     const status = [MessageStatus.RetainedSent, MessageStatus.RetainedReceived];
     for await (const row of tx.select(COUNTER.queue, { conversation: handle, status, reverse: true })) steps.push(undoing(row));
-    const ended = await tx.endConversation(handle, { error: TAKEN_BACK, archive });
-    return { steps, ...ended };
+    return { steps, isErrorSent: await endWithError(broker, tx, handle, { error: TAKEN_BACK, archive }) };
   });
 }
 
@@ -71,7 +70,7 @@ class TrayDropped extends Error {}
  * dropping the tray throws, and the message is ready again.
  * @param {Broker} broker
  * @param {(message: Message) => Promise<Choice>} choose
- * @returns {Promise<{ choice: Choice | "nothing", message?: Message }>}
+ * @returns {Promise<{ choice: Choice | "nothing", message?: Message, isErrorSent?: boolean }>}
  */
 export async function takeOrder(broker, choose) {
   /** @type {Message | undefined} */
@@ -83,7 +82,7 @@ export async function takeOrder(broker, choose) {
       const choice = await Promise.race([choose(message), aborted(tx.signal)]);
       if (choice === "drop") throw new TrayDropped();
       if (choice === "confirm") await tx.send(message, CONFIRMATION, { ...message.body, minutes: 10 });
-      if (choice === "reject") await tx.endConversation(message, { error: REJECTED });
+      if (choice === "reject") return { choice, message, isErrorSent: await endWithError(broker, tx, message.conversationHandle, { error: REJECTED }) };
       if (choice === "end") await tx.endConversation(message);
       return { choice, message };
     });
@@ -114,6 +113,15 @@ export function sayReady(broker, handle) {
 }
 
 /**
+ * Resolves with whether the counter gets the Error.
+ * @param {Broker} broker
+ * @param {string} handle a conversation of the kitchen's
+ */
+export function reject(broker, handle) {
+  return broker.transaction((tx) => endWithError(broker, tx, handle, { error: REJECTED }));
+}
+
+/**
  * Whether an open transaction, in any tab, holds this side of a conversation. Ending it waits for that transaction.
  * @param {Broker} broker
  * @param {string} handle
@@ -126,12 +134,16 @@ export async function isHeld(broker, handle) {
 // ── both ──
 
 /**
+ * Resolves with whether the Error is sent. It is not if the other side has ended first.
  * @param {Broker} broker
+ * @param {import("./broker.js").Transaction} tx
  * @param {string} handle
- * @param {{ archive?: boolean, rejected?: boolean }} [how]
+ * @param {{ error: { code: number, description: string }, archive?: boolean }} options
  */
-export function end(broker, handle, { archive = false, rejected = false } = {}) {
-  return broker.endConversation(handle, rejected ? { error: REJECTED, archive } : { archive });
+async function endWithError(broker, tx, handle, options) {
+  await tx.endConversation(handle, options);
+  // After the call, which may have waited for a lock. Until the commit, the broker shows the state before the end.
+  return (await broker.conversation(handle).info())?.state === "CO";
 }
 
 /** @param {Message} message */

@@ -2,6 +2,7 @@
 // Reads what the tabs share and shows it. Whatever a message says is put in as text.
 import { byId, cell, el, fillLongTable, fillTable, READ_LIMIT, setText } from "./dom.js";
 import { keepLooking } from "./live.js";
+import { ROLLBACKS, showQueueNotices } from "./queue-notices.js";
 import { CLOCK, DONE, FRAGILE, JOBS, LANES, nameOf } from "./tabs-jobs.js";
 import { clock, counted, remaining } from "./words.js";
 
@@ -11,7 +12,6 @@ import { clock, counted, remaining } from "./words.js";
 /** @typedef {import("./broker.js").QueueInfo} QueueInfo */
 
 const TICK = 500;
-const ROLLBACKS = 5;
 const TIMERS = "Timers";
 
 /** @param {Broker} broker */
@@ -50,6 +50,7 @@ function show({ queues, lanes, rows, done, failed, stats }) {
   const jobs = queues.find(({ name }) => name === JOBS);
   /** @type {HTMLInputElement} */ (byId("paused")).checked = jobs?.isActivationEnabled === false;
   setText(byId("stats"), `Since this tab opened: ${counted(stats.receives, "message")} received, ${counted(stats.timers, "timer")} fired, ${counted(stats.rollbacks, "rollback")}.`);
+  showQueueNotices(queues);
   showPoison(queues.find(({ name }) => name === FRAGILE));
 }
 
@@ -61,9 +62,6 @@ function showPoison(queue) {
   setText(byId("rollbacks-count"), `${count} of ${ROLLBACKS}`);
   setText(byId("fragile-state"), isOff ? "off" : "on");
   byId("fragile-state").dataset.state = isOff ? "off" : "on";
-  const off = byId("fragile-off");
-  if (!isOff && off.contains(document.activeElement)) byId("poison-title").focus({ preventScroll: true });
-  off.hidden = !isOff;
 }
 
 /** @param {Found["lanes"][number]} lane */

@@ -3,6 +3,7 @@
 import { act, actInTurn, onPress } from "./actions.js";
 import { byId, setText } from "./dom.js";
 import { wireErrorQueue } from "./error-queue.js";
+import { logQueueDisabled, wireQueueNotices } from "./queue-notices.js";
 import * as jobs from "./tabs-jobs.js";
 import { liveTabs } from "./tabs-view.js";
 import { log, logRefusal, logResult } from "./view-log.js";
@@ -116,11 +117,6 @@ function wirePoison(broker) {
     const count = await jobs.succeedOnce(broker);
     logResult(count, "Received and committed: the counter is back at 0.", `The queue ${jobs.FRAGILE} is empty. “Roll back once” adds a message.`);
   }, actInTurn);
-  onPress("fragile-on", "Switch the queue on", async () => {
-    await broker.alterQueue(jobs.FRAGILE, { status: "on" });
-    log(`The queue ${jobs.FRAGILE} is on again, and its counter is back at 0.`);
-  });
-  broker.addEventListener("queue-disabled", ({ detail }) => log(`The queue ${detail.queue} was switched off after five rollbacks in a row.`, { kind: "note" }));
 }
 
 /** @param {Broker} broker */
@@ -129,6 +125,8 @@ function wirePage(broker) {
     await jobs.forgetEverything(broker);
     location.reload();
   });
+  wireQueueNotices((action) => action(broker));
+  broker.addEventListener("queue-disabled", logQueueDisabled);
   broker.addEventListener("close", ({ detail }) => {
     byId("panels").inert = true;
     setText(byId("state"), `The broker was closed (${detail.reason}). Reload the page to go on.`);

@@ -53,30 +53,35 @@ function confirmState({ waitingFor, results, cause, state }) {
 /** @param {Run} run @param {string} step */
 function stepState(run, step) {
   if (step === "confirm") return confirmState(run);
+  // An abandon waits for no answer, so the booking or its cancellation may have reached the supplier.
+  if (run.state === "abandoned" && step === run.step) return "unknown";
   const booking = bookingStep(run);
   if (step === booking) return "booking";
   if (step === run.step && booking === null) {
     if (run.state === "compensating") return "undoing";
     if (run.state === "stuck") return "stuck";
   }
-  const outcome = run.history.findLast((event) => event.step === step && event.outcome !== "abandoned")?.outcome;
+  const outcome = run.history.findLast((event) => event.step === step)?.outcome;
   if (outcome === "done") return "booked";
   if (outcome === "refused" || outcome === "undone") return outcome;
-  if (outcome === "unanswered" || (run.state === "abandoned" && step === run.step)) return "unknown";
+  if (outcome === "unanswered") return "unknown";
   return run.state === "running" ? "waiting" : "skipped";
 }
 
 /** What the run waits for, or how it has ended. @param {Run} run */
 function status(run) {
   if (run.state === "done") return "Everything is booked.";
-  if (run.state === "abandoned") return "What was booked stays booked.";
+  if (run.state === "abandoned") {
+    const isUnknown = run.steps.some((step) => stepState(run, step) === "unknown");
+    return `Nothing more is booked or undone.${isUnknown ? ` Only the ledger tells what became of the ${run.step}.` : ""}`;
+  }
   if (run.state === "stuck") return `${run.lastError} Waits for Retry or Abandon.`;
   if (untilRetry(run) > 0) return `${run.lastError} Next attempt ${remaining(untilRetry(run))}.`;
   if (run.state === "running" && run.step === "confirm") return "Waits for you to confirm the price.";
   if (run.state === "running") return `Waits for the ${run.step} to be confirmed.`;
   const refusal = run.history.find((event) => event.outcome === "refused");
   const causes = {
-    cancelled: "You cancelled the trip.",
+    cancelled: "The trip was cancelled.",
     expired: "The price was not confirmed in time.",
     refused: refusal?.error,
   };

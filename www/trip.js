@@ -5,6 +5,7 @@ import { deleteBroker, openBroker } from "./broker.js";
 import { byId, setText } from "./dom.js";
 import { afterClick } from "./input.js";
 import { keepLooking } from "./live.js";
+import { showQueueNotices, wireQueueNotices } from "./queue-notices.js";
 import { changeRecords, onRecordsChanged, readRecords, resetRecords } from "./trip-records.js";
 import { openTrips, watchUnconfirmed } from "./trip-saga.js";
 import { showPrompts, showRecords, showRuns, tripName } from "./trip-view.js";
@@ -61,6 +62,7 @@ function wirePage(broker) {
     await resetRecords();
     location.reload();
   });
+  wireQueueNotices((action) => action(broker));
   broker.addEventListener("message-failed", ({ detail }) => {
     // A refused undo is logged as its trip gets stuck.
     if (detail.next === "hold") return;
@@ -84,8 +86,9 @@ async function follow(broker, trips) {
   let isClosed = false;
   const view = keepLooking(
     broker,
-    async () => ({ found: await trips.list().toArray(), records: await readRecords() }),
-    ({ found, records }) => {
+    async () => ({ found: await trips.list().toArray(), records: await readRecords(), queues: await broker.queues() }),
+    ({ found, records, queues }) => {
+      showQueueNotices(queues);
       runs = found;
       showRuns(runs);
       showRecords(records);

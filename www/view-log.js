@@ -15,12 +15,13 @@ const EXPECTED = {
 
 /**
  * @param {string} text
- * @param {{ kind?: "done" | "delivered" | "note" | "refused", steps?: readonly string[] }} [how]
+ * @param {{ kind?: "done" | "delivered" | "note" | "refused", steps?: readonly string[], data?: Record<string, string | number | boolean> }} [how] `data` has the facts of the text, for scripts
  */
-export function log(text, { kind = "done", steps = [] } = {}) {
+export function log(text, { kind = "done", steps = [], data = {} } = {}) {
   const list = byId("log");
   const now = new Date();
   const entry = el("li", { "data-kind": kind }, el("time", { datetime: now.toISOString() }, clock(now)), el("p", {}, text));
+  Object.assign(entry.dataset, data);
   if (steps.length > 0) entry.append(el("ol", { class: "steps" }, ...steps.map((step) => el("li", {}, step))));
   list.prepend(entry);
   list.scrollTop = 0;

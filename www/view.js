@@ -3,6 +3,7 @@
 import { byId, hueOf, READ_LIMIT, setText } from "./dom.js";
 import { keepLooking } from "./live.js";
 import { COUNTER, KITCHEN, ORDER } from "./names.js";
+import { showQueueNotices } from "./queue-notices.js";
 import { showChoices, showConversations } from "./view-conversations.js";
 import { showArchive, showQueueRows } from "./view-rows.js";
 import { counted } from "./words.js";
@@ -43,8 +44,9 @@ function show({ queues, counterRows, kitchenRows, counterOrders, kitchenOrders, 
   showChoices(counterTalks);
   showArchive(archived);
   /** @type {HTMLButtonElement} */ (byId("purge")).hidden = archived.length === 0 && document.activeElement !== byId("purge");
-  showQueue("counter", queues.find((queue) => queue.name === COUNTER.queue));
-  showQueue("kitchen", queues.find((queue) => queue.name === KITCHEN.queue));
+  showRetention("counter", queues.find((queue) => queue.name === COUNTER.queue));
+  showRetention("kitchen", queues.find((queue) => queue.name === KITCHEN.queue));
+  showQueueNotices(queues);
   const note = byId("waiting");
   note.hidden = waiting.length === 0;
   if (waiting.length > 0) {
@@ -53,13 +55,8 @@ function show({ queues, counterRows, kitchenRows, counterOrders, kitchenOrders, 
 }
 
 /** @param {"counter" | "kitchen"} id @param {QueueInfo | undefined} queue */
-function showQueue(id, queue) {
-  const retention = /** @type {HTMLInputElement} */ (byId(`${id}-retention`));
-  const isOff = queue !== undefined && !(queue.isReceiveEnabled && queue.isEnqueueEnabled);
-  const off = byId(`${id}-off`);
-  retention.checked = queue?.isRetentionEnabled ?? false;
-  if (!isOff && off.contains(document.activeElement)) byId(`${id}-rows-title`).focus({ preventScroll: true });
-  off.hidden = !isOff;
+function showRetention(id, queue) {
+  /** @type {HTMLInputElement} */ (byId(`${id}-retention`)).checked = queue?.isRetentionEnabled ?? false;
 }
 
 /**

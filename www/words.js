@@ -37,8 +37,8 @@ export function archivedStatus(status) {
 /** @param {string} state */
 export const stateName = (state) => STATE[state] ?? state;
 
-/** The end of an id is enough to tell a few conversations apart. @param {string} id */
-export const shortId = (id) => id.slice(-4);
+/** The end of an id, as the inspector shows it: ids may share their beginning. @param {string} id */
+export const shortId = (id) => id.length > 9 ? `…${id.slice(-8)}` : id;
 
 /** System message types are addresses: their last part is their name. @param {string} type */
 export const typeName = (type) => Object.values(SystemMessage).some((name) => name === type) ? type.slice(type.lastIndexOf("/") + 1) : type;

@@ -289,3 +289,34 @@ onPage("an action that finds nothing to do is logged as a note, not as done", as
   await showsCount(page, '#log > [data-kind="note"]', 2);
   await actsOnce('#failed [data-action="discard"]');
 });
+
+onPage(
+  "a queue that was stopped from outside is named, without a guess at the cause, and can be started",
+  async (page) => {
+    const stopped = [
+      ["index.html", "demo", "KitchenQueue", "off"],
+      ["tabs.html", "tabs", "jobs", "off"],
+      ["later.html", "later", "office", "off"],
+      ["orders.html", "orders", "photos", "off"],
+      ["trip.html", "trip", "trips", "paused"],
+    ];
+    for (const [path, name, queue, state] of stopped) {
+      await visit(page, path);
+      await page.evaluate(
+        async (name, queue, change) => {
+          // Brokers on one database must agree on their delayed delivery.
+        const broker = await (name === "later"
+          ? (await import("./later-messages.js")).openLater(undefined, false)
+          : (await import("./broker.js")).openBroker(`pocket-broker-${name}`));
+          await broker.alterQueue(queue, change);
+        },
+        name,
+        queue,
+        state === "off" ? { status: "off" } : { activation: "off" },
+      );
+      await press(page, `[data-queues] [data-key="${queue}"][data-state="${state}"] button`);
+      await showsCount(page, "[data-queues] > *", 0);
+      if (["demo", "tabs"].includes(name)) await showsCount(page, '#log [data-reason="altered"]', 1);
+    }
+  },
+);

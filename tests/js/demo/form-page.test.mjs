@@ -1,7 +1,7 @@
 /** The offline form, driven as a person would: offline and back, a reload, refusals, a double click. */
 import assert from "node:assert/strict";
 import { beforeEach } from "node:test";
-import { alarms, isWebKit, MARKUP, pageTests, press } from "../support/on-page.mjs";
+import { alarms, isWebKit, MARKUP, pageTests, press, shows } from "../support/on-page.mjs";
 import { fill, flip, lists, listsUnsent, order } from "./form-driver.mjs";
 import { formServer } from "./form-server.mjs";
 
@@ -78,6 +78,23 @@ onPage("a queued order that is refused stays until Retry or Discard", async (pag
   await press(page, "[part~=retry]", { within: "unsentRoot" });
   await listsUnsent(page, "row", []);
   await lists(page, "#received strong", ["Tea"]);
+});
+
+onPage("an order is called saved only while it waits, although another one stays listed", async (page) => {
+  const showsOutcome = (state) => shows(() => page.$eval("#outcome", ({ dataset }) => dataset.state), state);
+  await flip(page, "online", "open");
+  await order(page, "Soup", "Saved");
+  await flip(page, "online");
+  await listsUnsent(page, "reason", ["The kitchen is closed."]);
+  await showsOutcome("");
+
+  await flip(page, "online", "open");
+  await order(page, "Tea", "Saved");
+  await showsOutcome("saved");
+  await flip(page, "online");
+  await lists(page, "#received strong", ["Tea"]);
+  await listsUnsent(page, "label", ["Soup"]);
+  await showsOutcome("");
 });
 
 onPage("an order that can be neither sent nor stored stays in the form, with a plain message", async (page) => {

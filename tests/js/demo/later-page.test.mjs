@@ -299,6 +299,28 @@ onPage("a due message that the custom store has not taken says why it waits, als
   await showsNames(page, "arrived", ["held"]);
 });
 
+onPage("a message that can't arrive stays listed with its obstacle, wherever it is kept", async (page) => {
+  const obstacles = () => page.$$eval("#waiting tbody tr", (all) => all.map((row) => `${row.dataset.what} ${row.dataset.obstacle} ${row.querySelector("button").checkVisibility()}`).sort());
+  await ownStore(page);
+  await schedule(page, "there", IN_A_DAY);
+  await shows(() => elsewhere(page), ["there"], "what the other database has");
+  await press(page, "#own-store");
+  await page.reload();
+  await opened(page);
+  await schedule(page, "held", IN_AN_HOUR);
+  await schedule(page, "unsent", IN_AN_HOUR, "conversation");
+  await page.evaluate(async () => {
+    const broker = await (await import("./later-messages.js")).openLater(undefined, false);
+    for (const queue of ["reminders", "desk"]) await broker.alterQueue(queue, { status: "off" });
+  });
+  for (const what of ["held", "unsent"]) await press(page, ofMessage(what, "now"));
+  await shows(obstacles, ["held queue-off false", "there store-off false", "unsent desk-off true"]);
+  await press(page, "[data-queues] button");
+  await showsNames(page, "arrived", ["held"]);
+  await press(page, "#own-store");
+  await shows(obstacles, ["there  true", "unsent desk-off true"]);
+});
+
 onPage("what can't be delivered is tried again, then it is in the error queue, and returns when there is room", async (page) => {
   await ownStore(page);
   await ownClock(page);

@@ -346,3 +346,14 @@ onPage("orders and the server's answers are shown as text, never as HTML", async
   await place(page, MARKUP, "Table 2");
   await showsMarkupAsText(page, "#failed", "#failed .t-why");
 });
+
+onPage("a table waits for the reason that its own request got", async (page) => {
+  const statuses = () => page.$$eval("#waiting tbody tr", (all) => all.map(({ dataset }) => `${dataset.table}: ${dataset.status}`).sort());
+  await stopClock(page); // no table is tried again
+  await behave(page, "loses");
+  await place(page, "Soup", "Table 1");
+  await triedAtLeast(page, 1);
+  await behave(page, "busy");
+  await place(page, "Tea", "Table 2");
+  await shows(statuses, ["Table 1: 0", "Table 2: 429"]);
+});

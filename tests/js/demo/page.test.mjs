@@ -112,7 +112,7 @@ onPage("a reload with an order on the tray: rows, states and the order are still
   await onTray(page);
   await page.reload();
   await opened(page);
-  await logged(page, "Found the conversations of your last visit");
+  await logged(page, "Found the queues of your last visit");
   await showsRows(page, "kitchen-rows", ["1 Order 0 1 × Coffee", ...FIRST_KITCHEN]);
   await showsRows(page, "counter-rows", ["3 Order 0 1 × Coffee", ...FIRST_COUNTER]);
   await showsStates(page, "counter", ["CO", "CO"]);
@@ -208,6 +208,47 @@ onPage("undo walks the kept rows newest first, also after retention is switched 
   assert.match(await onTray(page), /^Error: The counter took the orders back/, "the Error comes before the order");
   await choose(page, "end");
   await showsRows(page, "kitchen-rows", []);
+});
+
+onPage("the log tells of an Error only if one was sent", async (page) => {
+  const saysSent = (expected) => shows(() => page.$$eval("#log [data-is-error-sent]", (all) => all.map(({ dataset }) => dataset.isErrorSent).reverse()), expected);
+  await press(page, '#kitchen-talks [data-action="reject"]');
+  await showsStates(page, "counter", ["ER"]);
+  await press(page, '#counter-talks [data-action="undo"]');
+  await saysSent(["true", "false"]);
+  await order(page, "Tea", 1);
+  await onTray(page);
+  await press(page, '#counter-talks [data-action="end"]');
+  await showsStates(page, "kitchen", ["DI"]);
+  await choose(page, "reject");
+  await saysSent(["true", "false", "false"]);
+});
+
+onPage("an order that is undone while the kitchen's queue is off is archived once, and the log counts the rows", async (page) => {
+  await page.evaluate(async () => (await (await import("./shop.js")).openShop()).alterQueue("KitchenQueue", { status: "off" }));
+  await until(page, isVisible, "#kitchen .notice");
+  const TEA = "4 Order 0 1 × Tea";
+  for (const expected of [[TEA], ["3 Error 1 The counter took the orders back. (error code 1)", TEA]]) {
+    await order(page, "Tea", 1);
+    await shows(async () => (await states(page, "counter")).filter((state) => state === "CO").length, 2);
+    await press(page, '#counter-talks [data-action="undo"]');
+    await shows(async () => (await rows(page, "archive-rows")).sort(), expected);
+    await shows(() => page.$eval("#log > li", ({ dataset }) => Number(dataset.archived)), expected.length);
+    await press(page, "#purge");
+    await showsRows(page, "archive-rows", []);
+    await press(page, "#archive-copy");
+  }
+});
+
+onPage("the page opens with empty queues of which one is off", async (page) => {
+  await page.evaluate(async () => {
+    const broker = await (await import("./shop.js")).openShop();
+    for (const { conversationHandle } of await broker.conversations().toArray()) await broker.endConversation(conversationHandle, { cleanup: true });
+    await broker.alterQueue("KitchenQueue", { status: "off" });
+  });
+  await page.reload();
+  await opened(page);
+  await showsStates(page, "counter", []);
 });
 
 onPage("a rejected order reaches the counter as an Error", async (page) => {

@@ -22,6 +22,8 @@ const nameOf = (page) => page.$eval("#tab", (tab) => tab.textContent);
 const rollbacks = (page) => page.$eval("#rollbacks-count", (count) => count.textContent);
 const holds = (page, who) => until(page, (who) => document.querySelector(`#groups tr[data-held="${who}"]`) !== null, who);
 
+const POISONED = '#fragile-off [data-state="poisoned"]';
+
 // ── what a person does ──
 
 async function fill(page, values) {
@@ -162,18 +164,18 @@ onPage("the poison counter climbs over both tabs, switches the queue off, and on
     await press(other, "#fail-once");
     await shows(() => rollbacks(page), `${count} of 5`, "and there");
   }
-  await until(page, isVisible, "#fragile-off");
+  await until(page, isVisible, POISONED);
   await logged(page, "fragile was switched off after five rollbacks");
   await press(page, "#succeed");
   await logged(page, "The queue is off. Switch it on first.");
   assert.deepEqual(await alarms(page), []);
-  await press(other, "#fragile-on");
-  await until(page, isHidden, "#fragile-off");
+  await press(other, "#fragile-off button");
+  await until(page, isHidden, POISONED);
   await shows(() => rollbacks(page), "0 of 5", "on again");
   await press(page, "#succeed");
   await logged(page, "Received and committed");
   await press(page, "#fail-until-off");
-  await until(other, isVisible, "#fragile-off");
+  await until(other, isVisible, POISONED);
 });
 
 onPage("a timer's message is handled by the tab that works, whoever set it; a pause holds every tab", async (page, open) => {
@@ -203,15 +205,15 @@ onPage("320 pixels wide nothing sticks out, and Tab comes to everything", async 
   await until(page, () => document.querySelectorAll("#failed tbody tr").length === 1);
   await queued(page, 0);
   await press(page, "#fail-until-off");
-  await until(page, isVisible, "#fragile-off");
+  await until(page, isVisible, POISONED);
   assert.deepEqual(await sticksOut(page), []);
   await page.evaluate(() => { document.activeElement.blur(); document.querySelector(".skip").focus(); });
   const reached = new Set();
   for (let n = 0; n < 60; n += 1) {
     await page.keyboard.press("Tab");
-    reached.add(await page.evaluate(() => document.activeElement.id || document.activeElement.dataset.action || ""));
+    reached.add(await page.evaluate(() => document.activeElement.id || document.activeElement.dataset.action || document.activeElement.ariaLabel));
   }
-  for (const id of ["lane", "count", "add-bad", "set-timer", "seconds", "working", "paused", "fails", "pace", "forget", "return", "discard", "fragile-on", "fail-once", "succeed", "start-over"]) {
+  for (const id of ["lane", "count", "add-bad", "set-timer", "seconds", "working", "paused", "fails", "pace", "forget", "return", "discard", "Switch it on: fragile", "fail-once", "succeed", "start-over"]) {
     assert.ok(reached.has(id), `Tab never came to ${id}`);
   }
 });

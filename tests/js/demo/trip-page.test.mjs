@@ -159,6 +159,34 @@ onPage("an abandoned trip stays where it is, and the others go on", async (page)
   await showsRuns(page, ["abandoned", "done"]);
 });
 
+onPage("a trip that is abandoned before the answer to a cancellation does not know that step", async (page) => {
+  await set(page, { pace: FAST });
+  await book(page);
+  await showsPrompts(page, 1);
+  await set(page, { pace: SLOW });
+  await press(page, button("cancel"));
+  await showsLedger(page, ["flight booked", "hotel booked", "hotel cancelled"]);
+  await page.$eval(button("abandon"), (abandon) => abandon.click());
+  await showsRuns(page, ["abandoned"]);
+  await showsSteps(page, ["booked", "unknown", "skipped", "skipped"]);
+});
+
+onPage("on a phone, stuck trips to one place differ by the ends of their ids", async (page) => {
+  await resize(page, 360, 700);
+  await set(page, { pace: FAST, flight: "refuses-cancellations", hotel: "refuses-bookings" });
+  await page.evaluate(async () => {
+    const broker = await (await import("./broker.js")).openBroker("pocket-broker-trip");
+    const trips = await (await import("./trip-saga.js")).openTrips(broker);
+    for (const id of ["short", "booking-10000001", "booking-20000001"]) await trips.start(id, { destination: "Oslo" });
+  });
+  await showsRuns(page, ["stuck", "stuck", "stuck"]);
+  for (const list of ["#runs", "#ledger"]) {
+    const ids = await page.$$eval(`${list} code`, (all) => all.map((code) => code.textContent));
+    assert.deepEqual(new Set(ids), new Set(["short", "…10000001", "…20000001"]), list);
+  }
+  assert.deepEqual(await sticksOut(page), []);
+});
+
 onPage("long lists say that they are cut off, and Start over empties them", async (page) => {
   await set(page, { pace: FAST, flight: "refuses-bookings" });
   await page.$eval("#trip-form", (form) => {
