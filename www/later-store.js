@@ -51,7 +51,7 @@ export async function leftElsewhere(brokerName) {
   if (usesStore()) return [];
   const { signal } = new AbortController();
   await reader.initialize(brokerName, "none", signal);
-  return reader.select({}, signal);
+  return reader.select({ destination: undefined, before: undefined }, signal);
 }
 
 /** Deletes the other database, for every tab. @returns {Promise<void>} */

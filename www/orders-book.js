@@ -64,6 +64,9 @@ export async function placeOrder(broker, order) {
   await conversation.send("Order", order);
 }
 
+/** The orders that the server has not acknowledged. While the book's queue is off, receipts wait among them. @param {Broker} broker */
+export const waitingOrders = async (broker) => (await broker.transmissionQueue().toArray()).filter(({ toService }) => toService === FAR);
+
 /** Takes the receipts that have come. @param {Broker} broker */
 export async function takeReceipts(broker) {
   let taken = 0;

@@ -1,8 +1,8 @@
 // @ts-check
 // Reads what waits, what has come back and what was refused, and shows it beside what the server has. Whatever a message says is put in as text.
-import { byId, cell, conversationMark, el, fillLongTable, READ_LIMIT, ROWS, setText } from "./dom.js";
+import { byId, cell, conversationMark, el, fillLongTable, READ_LIMIT, setText } from "./dom.js";
 import { keepLooking } from "./live.js";
-import { BOOK, lastStatus, orderName, PHOTOS } from "./orders-book.js";
+import { BOOK, lastStatus, orderName, PHOTOS, waitingOrders } from "./orders-book.js";
 import { showQueueNotices } from "./queue-notices.js";
 import { counted, moment, remaining } from "./words.js";
 
@@ -22,32 +22,21 @@ export function whyWaiting(status) {
 }
 
 /** @param {Broker} broker */
-async function firstWaiting(broker) {
-  /** @type {TransmissionRow[]} */
-  const rows = [];
-  for await (const row of broker.transmissionQueue()) {
-    if (rows.push(row) === ROWS) break;
-  }
-  return rows;
-}
-
-/** @param {Broker} broker */
 async function read(broker) {
-  const [waiting, receipts, failed, stats, queues] = await Promise.all([
-    firstWaiting(broker),
+  const [waiting, receipts, failed, queues] = await Promise.all([
+    waitingOrders(broker),
     broker.select(BOOK, { status: 1, reverse: true, limit: READ_LIMIT }).toArray(),
     broker.failed({ limit: READ_LIMIT }).toArray(),
-    broker.stats(),
     broker.queues(),
   ]);
   // A held photo has its own list.
-  return { waiting, receipts, failed: failed.filter(({ failedQueue }) => failedQueue !== PHOTOS), stats, queues };
+  return { waiting, receipts, failed: failed.filter(({ failedQueue }) => failedQueue !== PHOTOS), queues };
 }
 
 /** @param {Awaited<ReturnType<typeof read>>} found */
-function showBook({ waiting, receipts, failed, stats, queues }) {
+function showBook({ waiting, receipts, failed, queues }) {
   showQueueNotices(queues);
-  fillLongTable("waiting", waiting, { key: (row) => `${row.conversationHandle} ${row.messageSequenceNumber}`, create: createWaiting, update: updateWaiting, total: stats.transmissionQueued, rest: byId("waiting-title") });
+  fillLongTable("waiting", waiting, { key: (row) => `${row.conversationHandle} ${row.messageSequenceNumber}`, create: createWaiting, update: updateWaiting, total: waiting.length, rest: byId("waiting-title") });
   fillLongTable("receipts", receipts, { key: ({ messageId }) => messageId, create: createReceipt, update: () => {}, rest: byId("receipts-title") });
   fillLongTable("failed", failed, { key: ({ messageId }) => messageId, create: createFailed, update: () => {}, rest: byId("failed-title") });
   const take = byId("take");

@@ -41,7 +41,8 @@ function toldOfAttempt() {
 
 /** @param {Broker} broker */
 async function attempt(broker) {
-  const { sent, remaining } = await broker.transmit();
+  const { sent } = await broker.transmit();
+  const remaining = (await book.waitingOrders(broker)).length;
   const left = remaining === 0 ? "None is waiting." : `${counted(remaining, "order is", "orders are")} still waiting.`;
   logResult(sent, `${counted(sent, "order")} sent. ${left}`, `No order was sent. ${left}`);
 }
@@ -141,8 +142,8 @@ async function start() {
       localStorage.removeItem(TRANSMITTER);
       location.reload();
     });
-    const { transmissionQueued } = await broker.stats();
-    if (transmissionQueued > 0) log(`${counted(transmissionQueued, "order was", "orders were")} still waiting from an earlier visit.`, { kind: "note" });
+    const { length } = await book.waitingOrders(broker);
+    if (length > 0) log(`${counted(length, "order was", "orders were")} still waiting from an earlier visit.`, { kind: "note" });
     await board.refresh();
     await view.showNow();
     await book.routeOrders(broker, tab, toldOfAttempt);

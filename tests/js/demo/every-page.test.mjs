@@ -305,9 +305,9 @@ onPage(
       await page.evaluate(
         async (name, queue, change) => {
           // Brokers on one database must agree on their delayed delivery.
-        const broker = await (name === "later"
-          ? (await import("./later-messages.js")).openLater(undefined, false)
-          : (await import("./broker.js")).openBroker(`pocket-broker-${name}`));
+          const broker = await (name === "later"
+            ? (await import("./later-messages.js")).openLater(undefined, false)
+            : (await import("./broker.js")).openBroker(`pocket-broker-${name}`));
           await broker.alterQueue(queue, change);
         },
         name,

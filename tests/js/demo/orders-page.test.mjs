@@ -357,3 +357,14 @@ onPage("a table waits for the reason that its own request got", async (page) => 
   await place(page, "Tea", "Table 2");
   await shows(statuses, ["Table 1: 0", "Table 2: 429"]);
 });
+
+onPage("a receipt that waits for the book's queue is not listed as an unsent order", async (page) => {
+  await page.evaluate(async () => (await (await import("./orders-book.js")).openBook()).alterQueue("book", { status: "off" }));
+  await place(page, "Soup");
+  await showsTaken(page, ["Table 1: 1 × Soup: 1, 200"]);
+  await network(page, false);
+  await place(page, "Tea", "Table 2");
+  await showsNames(page, "waiting", ["Table 2: 1 × Tea"]);
+  await press(page, "[data-queues] button");
+  await showsNames(page, "receipts", ["Table 1: 1 × Soup"]);
+});

@@ -338,8 +338,10 @@ onPage("a second tab shows what the first one does, and keeps its own focus and 
 });
 
 onPage("320 pixels wide: nothing sticks out, and everything can be reached", async (page) => {
-  await resize(page, 320, 640);
   const fits = async (when) => assert.deepEqual(await sticksOut(page), [], when);
+  await resize(page, 500, 640);
+  await fits("in the narrowest tables that keep their columns");
+  await resize(page, 320, 640);
   await fits("at first");
   await order(page, "x".repeat(120), 99);
   await onTray(page);
