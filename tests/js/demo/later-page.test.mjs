@@ -312,6 +312,7 @@ onPage("a message that can't arrive stays listed with its obstacle, wherever it 
   await page.evaluate(async () => {
     const broker = await (await import("./later-messages.js")).openLater(undefined, false);
     for (const queue of ["reminders", "desk"]) await broker.alterQueue(queue, { status: "off" });
+    await broker.close(); // it would keep the page from opening with the store
   });
   for (const what of ["held", "unsent"]) await press(page, ofMessage(what, "now"));
   await shows(obstacles, ["held queue-off false", "there store-off false", "unsent desk-off true"]);
