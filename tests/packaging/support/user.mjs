@@ -48,3 +48,30 @@ export async function textAfterBack(page, other, meanwhile) {
   const restored = await page.waitForFunction(() => "restored" in sessionStorage && [sessionStorage.restored]);
   return /** @type {string[]} */ (await restored.jsonValue())[0];
 }
+
+/**
+ * From now on, no time limit of `AbortSignal.timeout` ends by itself in the page. Resolves with the function that ends those that have begun.
+ * @type {(page: Page) => Promise<() => Promise<unknown>>}
+ */
+export async function holdTimeouts(page) {
+  await page.evaluate(() => {
+    AbortSignal.timeout = () => {
+      const controller = new AbortController();
+      addEventListener("time-is-up", () => controller.abort(new DOMException("signal timed out", "TimeoutError")));
+      return controller.signal;
+    };
+  });
+  return () => page.evaluate(() => dispatchEvent(new Event("time-is-up")));
+}
+
+/**
+ * Keeps the requests that match `urlPattern` from the server. `began` resolves at the first, and `end()` lets later ones through.
+ * @param {Page} page
+ * @param {string} urlPattern
+ */
+export async function stall(page, urlPattern) {
+  const devtools = await page.createCDPSession();
+  const began = new Promise((resolve) => devtools.once("Fetch.requestPaused", resolve));
+  await devtools.send("Fetch.enable", { patterns: [{ urlPattern }] });
+  return { began, end: () => devtools.detach() };
+}
