@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { mkdtemp, readFile, writeFile } from "node:fs/promises";
+import { appendFile, mkdtemp, readFile, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -20,6 +20,7 @@ import { project, run, start } from "./support/project.mjs";
 const LIMIT = { timeout: 120_000 };
 const folder = await project("../../examples/nats");
 await run(folder, "tsc");
+await appendFile(join(folder, "src/kitchen.ts"), "Object.assign(window, { openBroker });");
 
 const newData = () => mkdtemp(join(folder, "data-"));
 
@@ -79,7 +80,7 @@ async function device(t, url, before) {
   return {
     page,
     connection: (state) => shows(states("#connection"), [state]),
-    orders: (...expected) => shows(states("li"), expected),
+    orders: (...expected) => shows(states("li:not([inert] *)"), expected),
     getsCredentials: () =>
       page.waitForResponse((response) => response.url().includes("/api/credentials/") && response.ok(), LIMIT),
     markReady: () => press(page, "li button"),
@@ -89,6 +90,14 @@ async function device(t, url, before) {
     },
   };
 }
+
+/** Counts the answers that the kitchen has retained. */
+const storedAnswers = (page) =>
+  page.evaluate(async () => {
+    const broker = await globalThis.openBroker("kitchen-1");
+    const rows = await broker.select("kitchen").toArray();
+    return rows.filter(({ messageTypeName }) => messageTypeName === "Ready").length;
+  });
 
 test("a basket goes from the device over the server to the kitchen, which answers each order", LIMIT, async (t) => {
   const { url } = await startExample(t, { PORT: 0, DATA: await newData() });
@@ -152,6 +161,33 @@ test("a click counts while orders arrive, a double click acts once, and a blank 
 
   await customer.order(" , ");
   assert.ok(await customer.page.$("#dishes:invalid"));
+  for (const { page } of [customer, kitchen]) page.check();
+});
+
+test("a cleared basket keeps its place until the pointer leaves, and two presses answer once", LIMIT, async (t) => {
+  const { url } = await startExample(t, { PORT: 0, DATA: await newData() });
+  const kitchen = await device(t, `${url}kitchen.html`);
+  const customer = await device(t, url);
+  await customer.order("soup");
+  await kitchen.orders("kitchen");
+  await kitchen.markReady();
+  await customer.order("tea, cake");
+  await customer.orders("kitchen", "kitchen", "ready");
+  await clickDuring(kitchen.page, "li button", async () => {
+    await press(customer.page, "section header button");
+    await kitchen.orders("kitchen", "kitchen");
+  });
+  await customer.orders("ready", "kitchen");
+  await kitchen.page.hover("h1");
+  await kitchen.page.waitForSelector("[inert]", { hidden: true });
+
+  // As Enter twice does, before the page is drawn again.
+  await kitchen.page.$eval("li button", (button) => {
+    button.click();
+    button.click();
+  });
+  await customer.orders("ready", "ready");
+  assert.equal(await storedAnswers(kitchen.page), 2);
   for (const { page } of [customer, kitchen]) page.check();
 });
 

@@ -15,7 +15,7 @@ import {
 } from "./page";
 
 const STATES = {
-  device: "Only on this device",
+  device: "Saved on this device",
   server: "Handed to the server",
   kitchen: "In the kitchen",
   ready: "Ready",
@@ -81,7 +81,9 @@ async function main(): Promise<void> {
   }));
 
   function draw(): void {
-    const { baskets = [], unacknowledged = new Set<string>() } = live.getSnapshot() ?? {};
+    const snapshot = live.getSnapshot();
+    if (!snapshot) return;
+    const { baskets, unacknowledged } = snapshot;
     showBaskets(baskets, (basket) => {
       const states = basket.orders.map((order) => stateOf(order, basket, unacknowledged));
       const items = basket.orders.map((order, index) => orderItem(order, states[index], label(STATES[states[index]])));

@@ -24,7 +24,7 @@ async function main(): Promise<void> {
   }
 
   watch(broker, (views) => views.select("kitchen").toArray()).subscribe((rows) => {
-    showBaskets(basketsOf(rows ?? []), (basket) => basketSection(basket, basket.orders.map(itemOf)));
+    if (rows) showBaskets(basketsOf(rows), (basket) => basketSection(basket, basket.orders.map(itemOf)));
   });
 
   await stayConnected(broker, { token: account, onState: showConnection });

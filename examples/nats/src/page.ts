@@ -38,14 +38,27 @@ function ignoreSecondClick(event: MouseEvent): void {
 }
 addEventListener("click", ignoreSecondClick, { capture: true });
 
-/** Runs what the user asked for, and shows why if it fails. */
-export function attempt(action: () => Promise<unknown>): Promise<unknown> {
+/** Runs what the user asked for, and shows why if it fails. Resolves with whether it has succeeded. */
+export async function attempt(action: () => Promise<unknown>): Promise<boolean> {
   find("#problem").textContent = "";
-  return action().catch(showProblem);
+  try {
+    await action();
+    return true;
+  } catch (error) {
+    showProblem(error as Error);
+    return false;
+  }
 }
 
-export const button = (text: string, action: () => Promise<unknown>): TemplateResult =>
-  html`<button @click=${() => attempt(action)}>${text}</button>`;
+/** A button for an action that is done once. It can be pressed again only after a failure. */
+export function button(text: string, action: () => Promise<unknown>): TemplateResult {
+  async function press({ target }: { target: HTMLElement }): Promise<void> {
+    if (target.ariaDisabled) return;
+    target.ariaDisabled = "true";
+    if (!(await attempt(action))) target.ariaDisabled = null;
+  }
+  return html`<button @click=${press}>${text}</button>`;
+}
 
 export const label = (text: string): TemplateResult => html`<span class="state">${text}</span>`;
 
@@ -58,8 +71,26 @@ export function basketSection({ messages }: Basket, items: TemplateResult[], act
   return html`<section><header><h3>Basket ${name}</h3>${action}</header><ul>${items}</ul></section>`;
 }
 
-/** Each basket keeps its elements, so that a click or the focus on a button survives an update. */
+const list = find("#baskets");
+/** The sections by handle: those that are stored, and those that are on the page. */
+let stored: Map<string, TemplateResult> | undefined;
+let shown = new Map<string, TemplateResult>();
+
+/** While the pointer is on the list, each basket keeps its place, even a cleared one. Otherwise a click could hit the next one's button. */
+function drawList(): void {
+  if (!stored) return;
+  shown = list.matches(":hover") ? new Map([...shown, ...stored]) : stored;
+  // With these keys, a click or the focus on a button survives an update.
+  const places = repeat(
+    shown,
+    ([handle]) => handle,
+    ([handle, section]) => html`<div ?inert=${!stored?.has(handle)}>${section}</div>`,
+  );
+  render(shown.size > 0 ? places : "None yet.", list);
+}
+list.addEventListener("mouseleave", drawList);
+
 export function showBaskets(baskets: Basket[], sectionOf: (basket: Basket) => TemplateResult): void {
-  const sections = repeat(baskets, ({ handle }) => handle, sectionOf);
-  render(sections, find("#baskets"));
+  stored = new Map(baskets.map((basket) => [basket.handle, sectionOf(basket)]));
+  drawList();
 }
