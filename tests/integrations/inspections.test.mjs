@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { ROOT } from "../js/support/paths.mjs";
 import { STORES } from "../js/support/stores.mjs";
 import { openOn } from "../packaging/support/browser.mjs";
-import { doubleClick } from "../packaging/support/user.mjs";
+import { clickDuring, doubleClick, holdTimeouts, stall } from "../packaging/support/user.mjs";
 import {
   all,
   begin,
@@ -131,7 +131,7 @@ test("every record arrives once and in order, after a day on which everything go
     const refused = page.waitForResponse((response) => response.status() === 403);
     await answer.lose();
     await refused;
-    await page.waitForSelector("#sign-in ::-p-text(Your session has expired)", { visible: true });
+    await page.waitForSelector("#expired", { visible: true });
     await shows(page, [...all(SENT, SITE), ...all(SIGNED_OUT, ...LATER)]);
     assert.deepEqual(await findings(), [[SITE, "Leak"]]);
     await assertAccessible(page);
@@ -240,6 +240,54 @@ test("a session that stays expired for hours fails nothing, and sign-in ends the
   await signIn(page, "inspector");
   await shows(page, all(SENT, "Depot"));
   assert.deepEqual(await inspections(), [["inspector", "Depot"]]);
+});
+
+test("a sign-in without an answer shows that it waits, ends, and can be repeated", async (t) => {
+  const { page, expireSessions } = await begin(t);
+  await expireSessions();
+  await add(page, "Depot");
+  await shows(page, all(SIGNED_OUT, "Depot"));
+  const endTimeouts = await holdTimeouts(page);
+  const link = await stall(page, "*/api/session");
+  await signIn(page, "inspector");
+  await link.began;
+  assert.ok(await page.$("#sign-in button[aria-disabled]"));
+  await endTimeouts();
+  await page.waitForSelector("#problem", { visible: true });
+  await link.end();
+  await click(page, "#sign-in button:not([aria-disabled])");
+  await shows(page, all(SENT, "Depot"));
+  assert.equal(await page.$("#problem:not(:empty)"), null);
+});
+
+test("a button keeps its place while the record above it is sent", async (t) => {
+  const { page, network } = await begin(t);
+  await add(page, "Depot");
+  await shows(page, all(SENT, "Depot"));
+  network.cut();
+  await page.setOfflineMode(true);
+  await add(page, "Office");
+  await shows(page, [...all(OFFLINE, "Office"), ...all(SENT, "Depot")]);
+  await clickDuring(page, "#inspections > :last-child .add button", async () => {
+    await network.restore();
+    await page.setOfflineMode(false);
+    await shows(page, all(SENT, "Office", "Depot"));
+  });
+});
+
+test("without the engine, a refused record is not shown as waiting", async (t) => {
+  const { page, sql } = await begin(t);
+  await add(page, "Depot");
+  await shows(page, all(SENT, "Depot"));
+  await sql("delete from inspections_inspection");
+  await add(page, "Leak", "Depot");
+  await page.waitForSelector("[data-state=Refused]");
+  await page.evaluateOnNewDocument(() => {
+    WebAssembly.instantiate = WebAssembly.instantiateStreaming = () => new Promise(() => {});
+  });
+  await page.reload();
+  const record = await page.waitForSelector(".finding .record");
+  assert.equal(await record.evaluate(({ dataset }) => dataset.state), "Saved");
 });
 
 test("a double click retries one photo", async (t) => {

@@ -16,26 +16,35 @@ export function setText(element: HTMLElement, text: string): void {
 }
 
 export function showProblem(error: unknown): void {
-  const problem = find("#problem");
-  setText(problem, error instanceof Error ? error.message : String(error));
-  problem.scrollIntoView({ block: "nearest" });
+  setText(find("#problem"), error instanceof Error ? error.message : String(error));
+}
+
+export function clearProblem(): void {
+  setText(find("#problem"), "");
 }
 
 /** Runs what the user asked for, and shows why if it fails. */
 export function attempt(action: () => Promise<unknown>): Promise<unknown> {
-  setText(find("#problem"), "");
+  clearProblem();
   return action().catch(showProblem);
 }
 
-/** Ignores a second tap while `action` runs, and keeps the input if it fails. */
+/** Like `attempt`. Meanwhile the button shows that it waits, and ignores another press. `disabled` would take its focus. */
+export async function press(button: HTMLElement, action: () => Promise<unknown>): Promise<void> {
+  if (button.ariaDisabled) return;
+  const label = button.textContent;
+  button.ariaDisabled = "true";
+  setText(button, button.dataset["waiting"] ?? label);
+  await attempt(action);
+  setText(button, label);
+  button.ariaDisabled = null;
+}
+
+/** Keeps the input if `action` fails. */
 export function onSubmit(form: HTMLFormElement, action: () => Promise<void>): void {
-  let isBusy = false;
-  form.addEventListener("submit", async (event) => {
+  form.addEventListener("submit", (event) => {
     event.preventDefault();
-    if (isBusy) return;
-    isBusy = true;
-    await attempt(() => action().then(() => form.reset()));
-    isBusy = false;
+    press(find("button", form), () => action().then(() => form.reset()));
   });
 }
 

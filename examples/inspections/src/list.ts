@@ -41,7 +41,7 @@ function create({ key, kind, parent, text, photo }: Entry, actions: Actions): HT
   find(".retry", item).addEventListener("click", () => attempt(() => actions.retry(key)));
   find(".discard", item).ariaLabel = `Discard ${text}`;
   find(".discard", item).addEventListener("click", () => {
-    const question = photo ? "Discard this photo?" : `Discard this ${kind} and everything in it?`;
+    const question = photo ? `Discard “${text}”?` : `Discard “${text}” and everything in it?`;
     if (confirm(question)) attempt(() => actions.discard(key));
   });
   if (kind === "inspection") setUpInspection(item, key, actions);

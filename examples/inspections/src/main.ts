@@ -1,9 +1,10 @@
 import { registerSW } from "virtual:pwa-register";
-import { attempt, find, ignoreSecondClick, onSubmit, setText } from "./dom";
+import { attempt, clearProblem, find, ignoreSecondClick, onSubmit, press, setText } from "./dom";
 import { currentSession, onSessionChange, signIn, signOut } from "./session";
 import { openWorkspace } from "./workspace";
 
 const signInForm = find<HTMLFormElement>("#sign-in");
+const signOutButton = find("#sign-out");
 /** The user whose records this page has opened. */
 let opened: string | undefined;
 
@@ -16,7 +17,9 @@ function showSession(): void {
     return;
   }
   signInForm.hidden = session !== null && !session.isExpired;
-  setText(find("#expired"), session?.isExpired ? "Your session has expired. Your work is saved on this device." : "");
+  // After a sign-in in another tab, this one's failed attempt no longer matters.
+  if (signInForm.hidden) clearProblem();
+  setText(find("#expired"), session?.isExpired ? "The server asks you to sign in again. Your work is saved here." : "");
   if (session?.isExpired) signInForm.scrollIntoView({ block: "nearest" });
   find("#account").hidden = session === null;
   setText(find("#user"), session?.name ?? "");
@@ -28,7 +31,7 @@ function showSession(): void {
 
 addEventListener("click", ignoreSecondClick, { capture: true });
 onSubmit(signInForm, () => signIn(new FormData(signInForm)));
-find("#sign-out").addEventListener("click", () => attempt(signOut));
+signOutButton.addEventListener("click", () => press(signOutButton, signOut));
 onSessionChange(showSession);
 showSession();
 

@@ -46,8 +46,11 @@ export function csrfToken(): string {
 }
 
 async function call(method: string, success: number, body?: FormData): Promise<Response> {
-  const response = await fetch("/api/session", { method, body, headers: { "X-CSRFToken": csrfToken() } }).catch(() => {
-    throw new Error("The server cannot be reached. Signing in and out needs a connection.");
+  // On a dead link, a request can hang for minutes.
+  const signal = AbortSignal.timeout(10_000);
+  const headers = { "X-CSRFToken": csrfToken() };
+  const response = await fetch("/api/session", { method, body, headers, signal }).catch(() => {
+    throw new Error("The server did not answer. Signing in and out needs a connection.");
   });
   if (response.status === 400) throw new Error((await response.json()).detail);
   // `response.ok` is not enough, because the login page of a Wi-Fi network answers 200 too.

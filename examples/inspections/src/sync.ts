@@ -26,7 +26,7 @@ export async function startSync(db: UserDatabase, show: (pending?: PendingMessag
     },
     async request(request, { key }) {
       const entry = await db.entries.get(String(key));
-      if (!entry) return "done"; // It was discarded, and the relay has not run the cancel yet.
+      if (!entry) return "done"; // It was discarded as this attempt began.
       const parent = entry.parent ? await db.entries.get(entry.parent) : undefined;
       return parent && new Request(request.url.replace(":parent", String(parent.serverId)), request);
     },
@@ -37,7 +37,7 @@ export async function startSync(db: UserDatabase, show: (pending?: PendingMessag
       return "retry"; // By default, a 403 fails after an hour.
     },
   });
-  broker.activate("changes", send, { maxReaders: 4, recoverability: { finally: "hold" } });
+  broker.activate("changes", send, { maxReaders: 4 });
   watch(broker, (views) => views.pending("changes").toArray()).subscribe((pending) => {
     // The record after a discarded one is put on hold. It only waited for its turn, so it can go.
     const held = pending?.filter(({ reason }) => reason?.kind === "dependencyCancelled") ?? [];

@@ -11,11 +11,11 @@ import { save, startSync } from "./sync";
 export function openWorkspace(user: string): void {
   const db = new UserDatabase(user);
   let entries: Entry[] | undefined;
-  let pending: Snapshot["pending"] = new Map();
+  let pending: Snapshot["pending"];
 
   // Nothing waits for the engine to load, so records can be saved before it has, and if it fails to.
-  const sync = startSync(db, (messages = []) => {
-    pending = new Map(messages.map((message) => [message.key, message]));
+  const sync = startSync(db, (messages) => {
+    pending = messages && new Map(messages.map((message) => [message.key, message]));
     render();
   });
 
@@ -32,7 +32,7 @@ export function openWorkspace(user: string): void {
   function render(): void {
     if (!entries) return;
     const snapshot = { entries, pending, isSignedIn: isSignedIn(user), isOnline: navigator.onLine };
-    const isRetrying = [...pending.values()].some(({ state }) => state === "retrying");
+    const isRetrying = [...(pending?.values() ?? [])].some(({ state }) => state === "retrying");
     showList(snapshot, actions);
     setText(find("#summary p"), summaryOf(snapshot));
     find("#send-now").hidden = !(isRetrying && snapshot.isSignedIn && snapshot.isOnline);

@@ -22,7 +22,7 @@ export const allow = [
 export const SENT = "Sent.";
 export const OFFLINE = "Waiting. Will be sent when you are online.";
 export const SIGNED_OUT = "Waiting. Will be sent when you sign in.";
-export const UNREACHABLE = "Waiting. The last attempt did not get through. Will try again.";
+export const UNREACHABLE = "Waiting. The last attempt failed. Will try again.";
 export const IN_DOUBT = "Refused. An earlier attempt may have been saved. Discard does not delete it from the server.";
 export const WRONG_FORMAT = "Refused. Only JPEG and PNG photos are accepted.";
 
