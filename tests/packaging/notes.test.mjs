@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { openPage } from "../js/support/browsers.mjs";
 import { open } from "./support/browser.mjs";
 import { project, run, start, VITE } from "./support/project.mjs";
-import { clickDuring, doubleClick, textAfterBack } from "./support/user.mjs";
+import { clickDuring, doubleClick, holdTimeouts, stall, textAfterBack } from "./support/user.mjs";
 
 /** @typedef {Awaited<ReturnType<typeof open>>} Page */
 /** @typedef {import("node:test").TestContext} TestContext */
@@ -120,6 +120,17 @@ async function relayed(page) {
   while ((await stored(page)).staged > 0);
 }
 
+/** @type {(page: Page) => Promise<void>} */
+const failNextStaging = (page) =>
+  page.evaluate(() => {
+    const { add } = IDBObjectStore.prototype;
+    IDBObjectStore.prototype.add = function (...values) {
+      if (this.name !== "outbox") return add.apply(this, values);
+      IDBObjectStore.prototype.add = add;
+      throw new DOMException("The disk is full.", "QuotaExceededError");
+    };
+  });
+
 /**
  * Keeps responses to the page's changes from the page, after the server has applied them. `next()` resolves with the next one.
  * @param {Page} page
@@ -232,14 +243,7 @@ test("a note is not stored if its message cannot be staged, and a refused edit s
   );
   await addNote(page, "a");
   await shows(page, "Synced: a");
-  await page.evaluate(() => {
-    const { add } = IDBObjectStore.prototype;
-    IDBObjectStore.prototype.add = function (...values) {
-      if (this.name !== "outbox") return add.apply(this, values);
-      IDBObjectStore.prototype.add = add;
-      throw new DOMException("The disk is full.", "QuotaExceededError");
-    };
-  });
+  await failNextStaging(page);
   await type(page, "b");
   await shows(page, "Not saved: ab");
   assert.deepEqual(await stored(page), { texts: ["a"], staged: 0 });
@@ -411,6 +415,44 @@ test("a double click adds one note, and a click counts while the server's list c
   });
   await page.waitForSelector("#server-notes ::-p-text(Added on another device)");
   assert.deepEqual(await texts(), ["ab\nAdded on another device."]);
+});
+
+test("a repeatable button counts both clicks, keeps its place, and its wait for the server ends", async (t) => {
+  const { page } = await begin(t);
+  await page.setViewport({ width: 1280, height: 900 });
+  const listed = (lines) =>
+    page.waitForFunction(
+      (count) => document.querySelector("#server-notes .text")?.textContent.split("\n").length === count,
+      WAIT,
+      lines,
+    );
+  await addNote(page, "a");
+  await shows(page, "Synced: a");
+  await doubleClick(page, "#server-notes button", () => listed(2));
+  await listed(3);
+
+  const button = await page.$("#server-notes button");
+  const box = await button.boundingBox();
+  await addNote(page, "b");
+  await page.waitForSelector("#server-notes > :nth-child(2)");
+  assert.deepEqual(await button.boundingBox(), box);
+
+  const endTimeouts = await holdTimeouts(page);
+  const link = await stall(page, "*/change-elsewhere");
+  await click(page, "#server-notes button");
+  await link.began;
+  assert.ok(await page.$("#server-status[data-list=waiting]"));
+  await endTimeouts();
+  await page.waitForSelector("#server-status[data-list=unknown]");
+});
+
+test("the warning that a note was not created goes when the next one is", async (t) => {
+  const { page } = await begin(t);
+  await failNextStaging(page);
+  await click(page, "#new-note");
+  await page.waitForSelector("[role=alert]:not(:empty)");
+  await addNote(page, "a");
+  assert.equal(await page.$("[role=alert]:not(:empty)"), null);
 });
 
 test("after crashes in the middle of saving and sending, the app and the server agree, and no edit is applied twice", async (t) => {

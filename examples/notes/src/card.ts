@@ -12,6 +12,12 @@ const LABELS = {
   unsaved: "Not saved",
 };
 
+/** A request can also fail without an answer, and then has no `HttpStatus`. */
+function failureOf({ headers, lastError }: PendingMessage): string {
+  if (headers.HttpStatus) return `The server answered ${headers.HttpStatus}. ${headers.HttpBody ?? ""}`;
+  return `This edit has failed. ${lastError ?? ""}`;
+}
+
 /** The editor of one note. It saves at every keystroke; the debounce is in the queue, where a crash cannot lose it. */
 export class Card {
   readonly element = instantiate("#note");
@@ -70,8 +76,8 @@ export class Card {
     const name = serverId ? `Note ${serverId}` : "New note";
     const problems: Partial<Record<typeof state, string>> = {
       conflict:
-        "This note was changed on another device. Retry overwrites that change with your text. Discard drops your edit and keeps this:",
-      failed: `The server refused this edit. ${this.#pending?.headers.HttpBody ?? ""}`,
+        "The server has another version of this note. Retry overwrites it with your text. Discard drops your edit and keeps this:",
+      failed: this.#pending && failureOf(this.#pending),
       unsaved: this.#saveError,
     };
     element.dataset.state = state;

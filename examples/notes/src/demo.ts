@@ -28,15 +28,29 @@ export function demoFetch(account: string): typeof fetch {
 /** Lists an account's notes as the server has them. It stands for another device, so it ignores "Work offline". */
 export async function showServer(account: string, changeId?: string): Promise<void> {
   const load = ++latestLoad;
+  showStatus("waiting", "Asking the server…");
   try {
-    if (changeId) await fetchAs(account, `/api/notes/${changeId}/change-elsewhere`, { method: "POST" });
-    const notes: ServerNote[] = await (await fetchAs(account, "/api/notes")).json();
+    if (changeId) await ask(account, "POST", `/api/notes/${changeId}/change-elsewhere`);
+    const notes = (await ask(account, "GET", "/api/notes")) as ServerNote[];
     if (load !== latestLoad) return;
     showNotes(account, notes);
-    status.textContent = notes.length === 0 ? "The server has no notes for this account." : "";
-  } catch {
-    if (load === latestLoad) status.textContent = "The server cannot be reached.";
+    showStatus("read", notes.length === 0 ? "The server has no notes for this account." : "");
+  } catch (error) {
+    if (load === latestLoad) showStatus("unknown", `This list may be out of date. ${(error as Error).message}`);
   }
+}
+
+async function ask(account: string, method: string, path: string): Promise<unknown> {
+  const response = await fetchAs(account, path, { method, signal: AbortSignal.timeout(10_000) }).catch(() => {
+    throw new Error("The server did not answer.");
+  });
+  if (!response.ok) throw new Error(`The server answered ${response.status}.`);
+  return response.json();
+}
+
+function showStatus(state: "waiting" | "read" | "unknown", text: string): void {
+  status.dataset.list = state;
+  status.textContent = text;
 }
 
 export function clearServer(): void {
@@ -64,7 +78,8 @@ function addItem(account: string, id: string): HTMLElement {
   const item = instantiate("#server-note");
   find("button", item).ariaLabel = `Change on another device: note ${id}`;
   find("button", item).addEventListener("click", () => showServer(account, id));
-  list.prepend(item);
+  // At the top, it would move another note's button under the pointer.
+  list.append(item);
   items.set(id, item);
   return item;
 }

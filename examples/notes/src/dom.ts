@@ -15,9 +15,16 @@ export function setText(element: HTMLElement, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }
 
-/** The second click of a double click would repeat the action, or hit what the first has moved under the pointer. */
+let firstClicked: Element | null = null;
+
+/**
+ * The second click of a double click would repeat the action, or hit what the first has moved under the pointer.
+ * It counts only if both are on the same control of the class "repeatable".
+ */
 export function ignoreSecondClick(event: MouseEvent): void {
-  if (event.detail < 2) return;
+  const control = (event.target as Element).closest(".repeatable");
+  if (event.detail < 2) firstClicked = control;
+  if (event.detail < 2 || (control && control === firstClicked)) return;
   event.preventDefault();
   event.stopPropagation();
 }

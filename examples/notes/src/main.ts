@@ -8,6 +8,7 @@ import { type Sync, save, startSync } from "./sync";
 
 const list = find("#notes");
 const problem = find("#problem");
+const notCreated = find("#not-created");
 const warning = find<HTMLDialogElement>("#warning");
 
 /** Shows one account's notes and syncs them, until `signal` aborts. */
@@ -19,8 +20,8 @@ function openAccount(account: string, signal: AbortSignal): void {
   let createdId: string | undefined;
   let serverVersions: string | undefined;
 
-  function report(text: string): void {
-    if (!signal.aborted) problem.textContent = text;
+  function report(text: string, banner = problem): void {
+    if (!signal.aborted) banner.textContent = text;
   }
 
   function render(): void {
@@ -58,8 +59,7 @@ function openAccount(account: string, signal: AbortSignal): void {
       if (signal.aborted) await sync.broker.close();
       else sync.pending.subscribe(render);
     } catch (error) {
-      console.warn(error);
-      report("Sync could not start. Your notes are still saved on this device. Reload the page when you are online.");
+      report(`Sync could not start, so notes stay on this device until you reload the page. ${error}`);
     }
   }
   start();
@@ -68,7 +68,8 @@ function openAccount(account: string, signal: AbortSignal): void {
     "click",
     () => {
       createdId = crypto.randomUUID();
-      save(db, createdId, {}).catch((error) => report(`The note could not be created: ${error}`));
+      notCreated.textContent = "";
+      save(db, createdId, {}).catch((error) => report(`The note could not be created: ${error}`, notCreated));
     },
     { signal },
   );
@@ -97,7 +98,7 @@ function openAccount(account: string, signal: AbortSignal): void {
   signal.addEventListener("abort", async () => {
     subscription.unsubscribe();
     list.replaceChildren();
-    problem.textContent = "";
+    for (const banner of [problem, notCreated]) banner.textContent = "";
     clearServer();
     await sync?.broker.close();
     db.close();

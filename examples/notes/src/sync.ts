@@ -26,7 +26,7 @@ export function resolve(db: NotesDatabase, id: string, { version }: ServerNote, 
   return save(db, id, { text, version, conflict: undefined });
 }
 
-/** `pending` does not list staged requests, so only the note itself can tell that it is synced. */
+/** `pending` is missing until the engine has loaded, so only the note itself can tell that it is synced. */
 export function stateOf(note: Note, pending?: PendingMessage): State {
   if (note.confirmedEdit === note.edit) return "synced";
   if (note.conflict) return "conflict";
