@@ -59,6 +59,23 @@ test("a double click on a first visit at 400 kbit/s survives a dropped link and 
   assert.equal(await page.$eval("input", ({ value }) => value), "spam");
 });
 
+test("the page quotes an error of the server, and gives the form back if an answer stalls", async (t) => {
+  const answers = [
+    (response) => response.writeHead(500, { "Content-Type": "text/plain" }).end("No printer."),
+    (response) => response.writeHead(200, { "Content-Type": "text/html" }).write("<p>".padEnd(2048)),
+  ];
+  const handle = (request, response) => request.method === "POST" && (answers.shift()(response), true);
+  const page = await open(t, await host(t, join(folder, "dist"), { handle }), { allow: ["/api/feedback"] });
+  const alerted = () => new Promise((resolve) => page.once("dialog", (dialog) => dialog.accept().then(() => resolve(dialog.message()))));
+  const [text] = await Promise.all([alerted(), page.type("input", "soup\n")]);
+  assert.match(text, /500.*No printer/);
+
+  await page.waitForSelector("form:not([inert]) input:focus");
+  await page.evaluate(() => { AbortSignal.timeout = () => AbortSignal.abort(); });
+  await Promise.all([alerted(), page.keyboard.press("Enter")]);
+  assert.equal(await page.$eval("form:not([inert]) input", ({ value }) => value), "soup");
+});
+
 test("a blank message is refused, and a double click does not submit the form of the server's answer", async (t) => {
   const received = [];
   const filled = readFileSync(join(folder, "dist/index.html"), "utf8").replace("<input", '<input value="again"');

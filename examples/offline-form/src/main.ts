@@ -15,10 +15,19 @@ addEventListener("submit", async (event) => {
   if (form.inert) return; // a double click submits once
   form.inert = true;
   const body = new URLSearchParams([...new FormData(form)] as string[][]); // with files: the FormData itself
-  const response = await offline.fetch(form.action, { method: "POST", headers: { Accept: "text/html, */*" }, body }).catch(console.error);
+  await offline.fetch(form.action, { method: "POST", headers: { Accept: "text/html, */*" }, body })
+    .then((response) => show(response, form))
+    .catch((error) => alert(`It is not known whether that was saved. ${error.message}`));
   form.inert = false;
   form.querySelector("input")?.focus();
-  if (!response?.headers.get("Content-Type")?.includes("html")) return response?.ok ? form.reset() : alert("That was not saved.");
-  history.replaceState(null, "", response.url); // only the server's page says whether it was saved
-  document.body = new DOMParser().parseFromString(await response.text(), "text/html").body;
 });
+
+async function show(response: Response, form: HTMLFormElement) {
+  const isPage = response.headers.get("Content-Type")?.includes("html");
+  if (response.ok && !isPage) return form.reset();
+  // The link may die in the middle of the answer.
+  const text = await new Response(response.body?.pipeThrough(new TransformStream(), { signal: AbortSignal.timeout(30_000) })).text();
+  if (!isPage) return alert(`The server answered ${response.status}. ${text}`);
+  history.replaceState(null, "", response.url); // only the server's page says whether it was saved
+  document.body = new DOMParser().parseFromString(text, "text/html").body;
+}
