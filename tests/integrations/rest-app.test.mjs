@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { press } from "../js/support/on-page.mjs";
-import { clickDuring, doubleClick, textAfterBack } from "../packaging/support/user.mjs";
+import { clickDuring, doubleClick, holdTimeouts, textAfterBack } from "../packaging/support/user.mjs";
 import { DOWN, LOSES_ANSWERS, scenario, UP } from "./support/rest-app.mjs";
 
 const WRITES_ONLY = ({ method }, forward) => method !== "GET" && forward();
@@ -140,7 +140,7 @@ scenario("someone else's edit is replaced only after the user has seen it", asyn
   await tab.page.waitForFunction("client.getMutationCache().getAll().at(-1).state.error?.cause === 422");
   await tab.page.waitForSelector("dialog button:enabled");
   await tab.save("mine");
-  await tab.unsent(412);
+  await tab.unsent("superseded");
   assert.deepEqual(await server.titles(), ["mine", "two"]);
 });
 
@@ -148,11 +148,11 @@ scenario("a saved edit leaves the refused edit of another nested field", async (
   const { etag } = await server.call("GET", "/tasks/1");
   const first = await tab.call("PATCH", "/tasks/1", { title: "two", place: { city: "Ulm" } }, etag);
   await tab.call("PATCH", "/tasks/1", { title: "one", place: { room: 4 } }, first.etag);
-  await tab.reconnect(422);
+  await tab.reconnect("superseded");
   assert.equal(server.requests.findLast(({ method }) => method === "PATCH").headers["if-match"], etag);
   assert.deepEqual((await server.tasks())[0].place, { room: 4 });
   await tab.page.reload();
-  await tab.unsent(422);
+  await tab.unsent("superseded");
 });
 
 scenario("a discarded create leaves the list, and its edit is never sent", async (tab, server) => {
@@ -272,6 +272,49 @@ scenario("a row keeps its place and the focus while it is saved and gets its id"
   await tab.reconnect();
   assert.deepEqual((await server.tasks())[2], { id: 3, title: "new", done: true });
   assert.ok(await tab.page.$("input:focus"));
+});
+
+scenario("a task that is deleted elsewhere keeps its place until the pointer leaves", async (tab, server) => {
+  await clickDuring(tab.page, "li:nth-child(2) input", async () => {
+    await server.call("DELETE", "/tasks/1");
+    server.carry = UP;
+    await tab.page.evaluate("client.invalidateQueries()");
+    await tab.lists("two");
+  });
+  await tab.page.hover("h1");
+  await tab.page.waitForSelector("li[inert]", { hidden: true });
+});
+
+scenario("a double click ticks and unticks a task, and a form that is submitted twice saves once", async (tab) => {
+  const saved = (selector) => tab.page.waitForSelector(`li:first-child [aria-disabled=false] ${selector}`);
+  await doubleClick(tab.page, "li input", () => saved("input:checked"));
+  await saved("input:not(:checked)");
+  await tab.click("Add");
+  await tab.page.type("dialog input", "new");
+  await tab.page.$eval("dialog form", (form) => {
+    form.requestSubmit();
+    form.requestSubmit();
+  });
+  await tab.page.waitForFunction("!document.querySelector('dialog') && client.isMutating() === 0");
+  await tab.reconnect();
+  await tab.lists("one", "two", "new");
+});
+
+scenario("a read without an answer ends, and a sign-out shows that it waits", async (tab, server) => {
+  const endTimeouts = await holdTimeouts(tab.page);
+  server.carry = () => endTimeouts().then(() => new Promise(() => {}));
+  await tab.page.evaluate(() => {
+    const [query] = globalThis.client.getQueryCache().getAll();
+    query.fetch({ ...query.options, retry: false }).catch(() => {});
+  });
+  await tab.page.waitForSelector("[role=status]:not(:empty)");
+
+  server.carry = DOWN;
+  await tab.add("new");
+  server.carry = () => new Promise(() => {});
+  tab.page.removeAllListeners("dialog").once("dialog", (dialog) => dialog.dismiss());
+  await tab.click("Sign out");
+  for (const isWaiting of [true, false]) await tab.page.waitForSelector(`header [aria-disabled=${isWaiting}]`);
 });
 
 scenario("a blank title is refused, and an unchanged one is not queued", async (tab) => {

@@ -1,6 +1,5 @@
-import { useMutation } from "@tanstack/react-query";
 import { type ReactNode, useState } from "react";
-import { type Change, save, type Task } from "./tasks";
+import { type Change, type Task, useSave } from "./tasks";
 
 type Props = { change: Change; current?: Task; onClose(): void };
 
@@ -10,8 +9,7 @@ const showModal = (dialog: HTMLDialogElement | null): void => dialog?.showModal(
 export function Editor({ change, current, onClose }: Props): ReactNode {
   const [title, setTitle] = useState(change.fields?.title ?? change.task?.title ?? "");
   const [hadConflict, setHadConflict] = useState(false);
-  const { mutate, error, isPending } = useMutation({
-    mutationFn: save,
+  const { mutate, error, isPending } = useSave({
     onSuccess: onClose,
     onError: ({ cause }) => setHadConflict((had) => had || cause === 412),
   });

@@ -1,9 +1,8 @@
-import { useMutation } from "@tanstack/react-query";
 import { type ReactNode, useState, useSyncExternalStore } from "react";
 import { rest } from "./api";
 import { Editor } from "./editor";
 import type { Id } from "./rest";
-import { type Change, type Fields, findTask, isRefused, save, type Task, useTasks } from "./tasks";
+import { type Change, type Fields, findTask, isRefused, type Task, useSave, useTasks } from "./tasks";
 
 const temporaryIds = new Set<Id>();
 
@@ -24,14 +23,10 @@ export function List(): ReactNode {
         {error && "The list could not be refreshed."}
         {!error && !isLoaded && "The list has not loaded yet."}
       </p>
-      <ul>
-        {tasks.map((task) => (
-          <Row key={keyOf(task)} task={task} onEdit={() => setChange({ task })} />
-        ))}
-      </ul>
       <button type="button" onClick={() => setChange({})}>
         Add a task
       </button>
+      <Rows tasks={tasks} onEdit={(task) => setChange({ task })} />
       {refused.map((corrects) => {
         const fields: Fields = corrects.fields ?? {};
         const task = findTask(tasks, corrects.id);
@@ -49,31 +44,44 @@ export function List(): ReactNode {
   );
 }
 
-function Row({ task, onEdit }: { task: Task; onEdit(): void }): ReactNode {
-  const { mutate, error, isPending, reset } = useMutation({ mutationFn: save });
-  // `disabled` would take the focus from the control.
-  const unlessPending = (action: () => void) => (isPending ? () => {} : action);
+/** While the pointer is on the list, each task keeps its place, even a deleted one. Otherwise a click could hit the next one's button. */
+function Rows({ tasks, onEdit }: { tasks: Task[]; onEdit(task: Task): void }): ReactNode {
+  const current = new Map(tasks.map((task) => [keyOf(task), task]));
+  const [held, setHeld] = useState<typeof current>();
+  const shown = new Map([...(held ?? []), ...current]);
+  if (held && shown.size > held.size) setHeld(shown);
   return (
-    <li>
+    <ul onMouseEnter={() => setHeld(shown)} onMouseLeave={() => setHeld(undefined)}>
+      {[...shown].map(([key, task]) => (
+        <Row key={key} task={task} isGone={!current.has(key)} onEdit={() => onEdit(task)} />
+      ))}
+    </ul>
+  );
+}
+
+function Row({ task, isGone, onEdit }: { task: Task; isGone: boolean; onEdit(): void }): ReactNode {
+  const { mutate, error, isPending, reset } = useSave();
+  function edit(): void {
+    if (isPending) return;
+    reset();
+    onEdit();
+  }
+  return (
+    <li inert={isGone}>
+      {/* `disabled` would take the focus from the control. */}
       <fieldset aria-disabled={isPending}>
-        <label>
+        <label className="repeatable">
           <input
             type="checkbox"
             checked={task.done ?? false}
-            onChange={unlessPending(() => mutate({ task, fields: { done: !task.done } }))}
+            onChange={() => mutate({ task, fields: { done: !task.done } })}
           />
           {task.title}
         </label>
-        <button
-          type="button"
-          onClick={unlessPending(() => {
-            reset();
-            onEdit();
-          })}
-        >
+        <button type="button" onClick={edit}>
           Edit
         </button>
-        <button type="button" onClick={unlessPending(() => mutate({ task }))}>
+        <button type="button" onClick={() => mutate({ task })}>
           Delete
         </button>
       </fieldset>

@@ -1,4 +1,6 @@
+import { useMutation } from "@tanstack/react-query";
 import { PersistQueryClientProvider } from "@tanstack/react-query-persist-client";
+import type { ReactNode } from "react";
 import { createRoot } from "react-dom/client";
 import { rest } from "./api";
 import { client, persistOptions } from "./client";
@@ -16,9 +18,28 @@ async function signOut(): Promise<void> {
   location.reload();
 }
 
-/** The second click of a double click would repeat the action, or hit what the first has moved under the pointer. */
+function SignOut(): ReactNode {
+  const { mutate, isPending, error } = useMutation({ mutationFn: signOut });
+  return (
+    <>
+      {error && <p role="alert">{error.message}</p>}
+      <button type="button" aria-disabled={isPending} onClick={() => isPending || mutate()}>
+        {isPending ? "Signing out…" : `Sign out ${rest.owner}`}
+      </button>
+    </>
+  );
+}
+
+let firstClicked: Element | null = null;
+
+/**
+ * The second click of a double click would repeat the action, or hit what the first has moved under the pointer.
+ * It counts only if both are on the same control of the class "repeatable".
+ */
 function ignoreSecondClick(event: MouseEvent): void {
-  if (event.detail < 2) return;
+  const control = (event.target as Element).closest(".repeatable");
+  if (event.detail < 2) firstClicked = control;
+  if (event.detail < 2 || (control && control === firstClicked)) return;
   event.preventDefault();
   event.stopPropagation();
 }
@@ -29,9 +50,7 @@ createRoot(document.getElementsByTagName("main")[0]).render(
     <header>
       <h1>Tasks</h1>
       {rest.owner ? (
-        <button type="button" onClick={signOut}>
-          Sign out {rest.owner}
-        </button>
+        <SignOut />
       ) : (
         ["home", "work"].map((user) => (
           <button type="button" key={user} onClick={() => signIn(user)}>

@@ -1,5 +1,5 @@
-import { useQuery } from "@tanstack/react-query";
-import { useSyncExternalStore } from "react";
+import { type UseMutationOptions, useMutation, useQuery } from "@tanstack/react-query";
+import { useId, useSyncExternalStore } from "react";
 import { headers, rest } from "./api";
 import { client } from "./client";
 import { type Id, PLACEHOLDER_HEADER, type UnsentWrite, type Write } from "./rest";
@@ -20,8 +20,9 @@ async function request(path: string, init: RequestInit): Promise<unknown> {
   });
 }
 
+// On a dead link, a read can hang for minutes.
 const queryFn = async ({ signal }: { signal: AbortSignal }): Promise<Task[]> =>
-  (await request("/api/tasks", { signal })) as Task[];
+  (await request("/api/tasks", { signal: AbortSignal.any([signal, AbortSignal.timeout(10_000)]) })) as Task[];
 
 function withWrite(tasks: Task[], { list, method, id, fields, etag }: Write): Task[] {
   if (list !== "/api/tasks") return tasks;
@@ -44,7 +45,17 @@ export function useTasks(): { tasks: Task[]; isLoaded: boolean; error: Error | n
   return { tasks: waiting.reduce(withWrite, data ?? []), isLoaded: data !== undefined, error };
 }
 
-export async function save({ task, fields, corrects }: Change): Promise<void> {
+/** Ignores a change while the last one is being saved. `isPending` would say so only at the next render. */
+export function useSave(options?: UseMutationOptions<void, Error, Change>) {
+  const mutationKey = [useId()];
+  const mutation = useMutation({ ...options, mutationKey, mutationFn: save });
+  function mutate(change: Change): void {
+    if (client.isMutating({ mutationKey }) === 0) mutation.mutate(change);
+  }
+  return { ...mutation, mutate };
+}
+
+async function save({ task, fields, corrects }: Change): Promise<void> {
   const label = encodeURIComponent(labelOf({ task, fields }));
   const headers: Record<string, string> = { "Content-Type": "application/json", "local-label": label };
   if (task) headers["If-Match"] = task.etag;

@@ -62,7 +62,8 @@ async function startServer(t) {
 function tabOf(page, server) {
   const click = (text, within = "main") => press(page, `${within} button:enabled`, { text });
   const read = (expression) => () => page.evaluate(expression).catch(() => {});
-  const unsent = (...states) => shows(read("rest.writes().map(({ row }) => row.reason?.status ?? row.state)"), states);
+  const unsent = (...states) =>
+    shows(read("rest.writes().map(({ row }) => row.reason?.status ?? row.reason?.kind)"), states);
   async function submit(title) {
     await page.locator("dialog input").click({ count: 3 });
     await page.keyboard.type(`${title}\n`);
@@ -80,7 +81,7 @@ function tabOf(page, server) {
     add: (title) => click("Add").then(() => save(title)),
     edit: (row, title) => click("Edit", `li:nth-child(${row})`).then(() => save(title)),
     lists: (...titles) =>
-      shows(read("[...document.querySelectorAll('li label')].map((label) => label.textContent)"), titles),
+      shows(read("[...document.querySelectorAll('li:not([inert]) label')].map((label) => label.textContent)"), titles),
     hasCopy: (text) => until(page, (text) => localStorage.REACT_QUERY_OFFLINE_CACHE?.includes(text), text),
     panel: (button) => page.locator(`pocket-unsent >>> [part~=${button}]`).click(),
     another: async () => tabOf(await openPage(page.browserContext(), server.url, PAGE_OPTIONS), server),
@@ -100,7 +101,7 @@ function tabOf(page, server) {
         },
         { method, path, json, version },
       ),
-    /** Waits until only writes that were refused with these statuses are left. */
+    /** Waits until only writes that were refused with these statuses, or superseded, are left. */
     async reconnect(...statuses) {
       server.carry = UP;
       await page.evaluate("rest.offline.flush({ timeout: 60_000 })");
