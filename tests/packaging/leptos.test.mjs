@@ -9,7 +9,7 @@ import { openPage } from "../js/support/browsers.mjs";
 import { ROOT } from "../js/support/paths.mjs";
 import { host, open } from "./support/browser.mjs";
 import { packed, run, start } from "./support/project.mjs";
-import { doubleClick } from "./support/user.mjs";
+import { doubleClick, holdTimeouts } from "./support/user.mjs";
 
 const APP = join(ROOT, "examples/leptos");
 const README = await readFile(join(APP, "README.md"), "utf8");
@@ -153,13 +153,7 @@ test("a login page, a 503 and a response that breaks off are retried", async (t)
 
 test("a request that hangs holds up no other table, times out and is retried", async (t) => {
   const { page, link, cooked } = await openApp(t, FAILED_POSTS);
-  await page.evaluate(() => {
-    AbortSignal.timeout = () => {
-      const controller = new AbortController();
-      addEventListener("time-is-up", () => controller.abort(new DOMException("signal timed out", "TimeoutError")));
-      return controller.signal;
-    };
-  });
+  const endTimeouts = await holdTimeouts(page);
   await Promise.all([
     new Promise((hanging) => {
       link.fault = hanging;
@@ -175,7 +169,7 @@ test("a request that hangs holds up no other table, times out and is retried", a
   ]);
   await shows(page, { "Table 1: soup": "Sending…", "Table 2: tea": "Sending…" });
 
-  link.fault = () => page.evaluate(() => dispatchEvent(new Event("time-is-up")));
+  link.fault = endTimeouts;
   await link.fault();
   const late = "Will retry: The server took too long.";
   await shows(page, { "Table 1: soup": late, "Table 2: tea": late });
@@ -220,6 +214,25 @@ test("a double click discards one order", async (t) => {
   await press(page, "Retry");
   await shows(page, {});
   assert.deepEqual(await cooked(), ["cake"]);
+});
+
+test("a refused order's buttons keep their place while an earlier order is sent", async (t) => {
+  const { page, link } = await openApp(t, FAILED_POSTS);
+  const held = new Promise((resolve) => {
+    link.fault = (response, pass) => resolve(() => pass((reply) => reply.pipe(response.writeHead(reply.statusCode))));
+  });
+  await order(page, "soup");
+  const sendSoup = await held;
+  link.fault = null;
+  await page.select("select", "2");
+  await order(page, "lobster");
+  const refused = { "Table 2: lobster": "Refused: The lobster is sold out." };
+  await shows(page, { "Table 1: soup": "Sending…", ...refused });
+  const place = () => page.$eval(".refused button", (button) => button.getBoundingClientRect().top);
+  const before = await place();
+  sendSoup();
+  await shows(page, refused);
+  assert.equal(await place(), before);
 });
 
 test("the form keeps an order that was not stored, and a double submit stores it once", async (t) => {
