@@ -103,6 +103,7 @@ export function App({ broker, settings: { isReadOnly, hasHistory, conversation }
       </div>
       {monitor.error && <p class="banner" role="alert">{monitor.error}</p>}
       <div id="view" role="tabpanel" aria-labelledby={`tab-${place.view}`} tabIndex={place.view === "Overview" ? 0 : undefined}>
+        {!snapshot && !monitor.error && <p class="empty">Waiting for the database to answer…</p>}
         {snapshot && (
           <InspectionContext.Provider value={{ ...snapshot, broker, monitor, place, go, choose, back, isReadOnly, say: setOutcome, confirm }}>
             {place.run ? <RunTimeline key={visit} {...place.run} /> : place.timeline ? <Timeline key={visit} subject={place.timeline} /> : <View key={visit} />}

@@ -137,7 +137,7 @@ export function waitOfRun(found: InspectedRun, monitor: Monitor): string {
   if (monitor.snapshot?.queues.some(({ name, isActivationEnabled }) => name === saga && !isActivationEnabled))
     return `It waits for the saga, which is paused, to be resumed in Queues.${lastError}`;
   if (!monitor.peers.isActivated(saga))
-    return `It waits for a tab or worker: no open one works on ${quoted(saga)}.${lastError}`;
+    return `It waits for a tab or worker: no open one reports that it works on ${quoted(saga)}.${lastError}`;
   if (canTurn(found) && run.retryAt !== null && run.deadline !== null && run.retryAt >= run.deadline)
     return `It waits for its deadline, which comes before the next retry of ${what}.${lastError}`;
   if (run.retryAt !== null) return `It waits for a retry of ${what} at ${clockTime(run.retryAt)}: ${error}`;

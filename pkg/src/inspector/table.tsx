@@ -36,6 +36,8 @@ interface TableProps<R> {
   onOpen?(row: R): void;
   /** What a search covers, for the text that says that nothing matches. */
   searched?: string;
+  /** Stands below the toolbar, so that a change of its height moves no button. */
+  notes?: ComponentChildren;
   /** Stands beside the rows. */
   aside?: ComponentChildren;
   /** Goes into a download, ahead of the rows. */
@@ -46,7 +48,7 @@ interface TableProps<R> {
   children?: ComponentChildren;
 }
 
-export function Table<R extends object>({ noun, source, columns, empty, actions, bulk = [], onOpen, searched = BODIES, aside, about, rowHeight = ROW_HEIGHT, minWidth = 0, children }: TableProps<R>) {
+export function Table<R extends object>({ noun, source, columns, empty, actions, bulk = [], onOpen, searched = BODIES, notes, aside, about, rowHeight = ROW_HEIGHT, minWidth = 0, children }: TableProps<R>) {
   const { place } = useInspection();
   const [typed, searchField] = useField("search", `Search ${noun}s`, "Search");
   const search = typed.trim();
@@ -95,6 +97,7 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
         <span class="checked" aria-live="polite">{isChecked && `${number(checks.keys.size)} selected`}</span>
         <span class="total">{totalText(listing, noun)}</span>
       </div>
+      {notes && <div class="notes">{notes}</div>}
       {listing.error && <p class="banner" role="alert">{listing.error}</p>}
       <div class="split" onKeyDown={(event) => event.key === "Escape" && close()}>
         <div class="list">

@@ -72,7 +72,7 @@ export function waitOf(conversation: Conversation, failures: FailureIndex, monit
     ...conversation.sides.flatMap((side) => [
       ...forReader(side, monitor),
       ...forTransmission(side, monitor),
-      ...forTime(side),
+      ...forTime(side, monitor),
       ofState(side, conversation),
     ]),
   ]);
@@ -81,10 +81,10 @@ export function waitOf(conversation: Conversation, failures: FailureIndex, monit
 function forReader(side: Side, { snapshot, peers }: Monitor): Wait[] {
   const name = `the queue ${quoted(side.queue ?? "")}`;
   const queue = snapshot?.queues.find((each) => each.name === side.queue);
-  const cause = sentence(side.handling?.error ?? "A message that it waited for was cancelled");
-  if (side.isOnHold) return [["On hold", `It waits for a message on hold in ${name} to be retried: ${cause}`]];
+  const cause = side.handling === null ? "." : `: ${sentence(side.handling.error)}`;
+  if (side.isOnHold) return [["On hold", `It waits for a message on hold in ${name} to be retried${cause}`]];
   if (side.handling?.retryAt)
-    return [["Retrying", `It waits for a retry in ${name} at ${clockTime(side.handling.retryAt)}: ${cause}`]];
+    return [["Retrying", `It waits for a retry in ${name} at ${clockTime(side.handling.retryAt)}${cause}`]];
   if (side.held > 0 || (side.ready > 0 && queue?.isReceiveEnabled === false))
     return [["Queue off", `It waits for ${name} to be switched on.`]];
   if (side.ready === 0) return [];
@@ -92,7 +92,8 @@ function forReader(side: Side, { snapshot, peers }: Monitor): Wait[] {
   if (side.isGroupLocked) return [["Running", `It waits for a running reader of ${name}, which holds its group.`]];
   const reader = `It waits for a reader of ${name}`;
   if (queue?.isActivationEnabled === false) return [["Paused", `${reader}, whose activation is paused.`]];
-  if (!peers.isActivated(side.queue)) return [["No reader", `${reader}, which no open tab or worker has activated.`]];
+  if (!peers.isActivated(side.queue))
+    return [["No reader", `${reader}, for which no open tab or worker reports a handler.`]];
   return [["Unread", `${reader}, which has ${counted(queue?.readers ?? 0, "running handler")}.`]];
 }
 
@@ -101,7 +102,7 @@ function forTransmission({ endpoint, unsent, transmission, similarService }: Sid
   const target = quoted(endpoint.farService);
   if (!peers.hasRoute(endpoint.farService)) {
     const guess = similarService === null ? "" : ` Did you mean ${quoted(similarService)}?`;
-    return [["No route", `It waits for a route to ${target}, which no open tab or worker has.${guess}`]];
+    return [["No route", `It waits for a route to ${target}, which no open tab or worker reports.${guess}`]];
   }
   if (transmission === null) return [["Transmitting", `It waits for ${target} to acknowledge its messages.`]];
   const { retryAt, error } = transmission;
@@ -109,7 +110,20 @@ function forTransmission({ endpoint, unsent, transmission, similarService }: Sid
   return [["Not delivered", `It waits for another attempt to reach ${target}, ${time}: ${sentence(error)}`]];
 }
 
-function forTime({ endpoint: { service, farService, dialogTimer }, delayed }: Side): Wait[] {
+/** What keeps a side's delayed messages back once they are due: a queue that is off can't store the copy that it retains. */
+export function delayedObstacle(side: Side, { snapshot }: Monitor): string | undefined {
+  const queue = snapshot?.queues.find(({ name }) => name === side.queue);
+  if (queue === undefined || queue.isEnqueueEnabled || !queue.isRetentionEnabled) return undefined;
+  return `It waits for the sender’s queue ${quoted(queue.name)} to be switched on, which has to retain a copy of what is sent.`;
+}
+
+function forTime(side: Side, monitor: Monitor): Wait[] {
+  const {
+    endpoint: { service, farService, dialogTimer },
+    delayed,
+  } = side;
+  const obstacle = delayedObstacle(side, monitor);
+  if (delayed > 0 && obstacle !== undefined) return [["Queue off", obstacle]];
   if (delayed > 0) return [["Delayed", `It waits for ${counted(delayed, "delayed message")} from ${quoted(service)}.`]];
   if (dialogTimer === null) return [];
   const timer = `a timer of ${quoted(service)} at ${clockTime(dialogTimer)}`;
@@ -128,7 +142,10 @@ function ofState({ endpoint, error, early, unsent }: Side, { isLane, isLocal, si
   if (endpoint.state === "DI") return ["Not ended", `It waits for ${own} to end its side, because ${far} has ended.`];
   if (endpoint.state === "SO") return ["Nothing sent", `It waits for ${own} to send the first message.`];
   if (isLocal && sides.length === 1 && unsent === 0)
-    return ["Peer gone", `It waits for ${far}, which has ended its side with cleanup and will never answer.`];
+    return [
+      "Peer gone",
+      `It waits for ${far}, whose side is gone without an EndDialog or an Error, and will never answer.`,
+    ];
   if (early > 0) return ["Other side", `It waits for the other side, ${far}, to send a missing message again.`];
   if (!isLocal) return ["Other side", `It waits for the other side, ${far}, which is not in this broker.`];
   return ["Other side", `No message is unread, so each of ${own} and ${far} waits for the other side.`];

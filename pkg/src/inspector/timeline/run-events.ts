@@ -20,7 +20,8 @@ export type Status =
   | "Awaiting signal"
   | "Stuck"
   | "Not reached"
-  | "No outcome"
+  | "Not done"
+  | "Outcome unknown"
   | "No signal"
   | "No undo"
   | "Not undone"
@@ -66,7 +67,15 @@ const STATUSES: Record<RunEvent["outcome"], Status> = {
   abandoned: "Abandoned",
 };
 /** The run's path passes these rows by. A signal may come long before the run reaches its step. */
-const PASSED_BY: Status[] = ["Signalled", "Not reached", "No outcome", "No signal", "No undo", "Not undone"];
+const PASSED_BY: Status[] = [
+  "Signalled",
+  "Not reached",
+  "Not done",
+  "Outcome unknown",
+  "No signal",
+  "No undo",
+  "Not undone",
+];
 /** Another row of the same step may follow these. A wait times out once more after each retry. */
 const INTERIM: Status[] = ["No answer", "Signalled", "Timed out"];
 
@@ -92,18 +101,24 @@ function inHand({ run, call, isUnderWay, failure }: InspectedRun, step: string |
   return entry(step, run.retryAt === null ? "Waiting" : "Retrying", { ...rest, time: run.retryAt });
 }
 
+/** An abandon does not wait for the answer to a call, and does not record whether one was under way. */
+const isAbandonedAt = (run: Run, step: string): boolean => eventOf(run, "abandoned")?.step === step;
+
 function forward(inspected: InspectedRun, awaited: unknown[]): Entry[] {
   const { run, call } = inspected;
   const events = run.history.filter(({ outcome }) => outcome !== "undone" && outcome !== "abandoned");
   const outcomes = events.filter(({ outcome }) => outcome !== "signalled" && outcome !== "timedout");
   const open = run.steps.filter((step) => !outcomes.some((event) => event.step === step));
+  // The history has no entry for an attempt that certainly had no effect, so this step may have been tried.
+  const turnedAt =
+    run.cause === null ? undefined : run.steps[events.filter(({ outcome }) => outcome === "done").length];
   return [
     ...events.map((event) => recorded(run, event)),
     ...open.map((step) => {
       if (step === call?.step && !call.isUndo) return inHand(inspected, step);
       if (awaited.includes(step)) return entry(step, "No signal");
-      // An abandon does not wait for the attempt that may be under way.
-      return entry(step, eventOf(run, "abandoned")?.step === step ? "No outcome" : "Not reached");
+      if (isAbandonedAt(run, step)) return entry(step, "Outcome unknown");
+      return entry(step, step === turnedAt ? "Not done" : "Not reached");
     }),
   ];
 }
@@ -117,6 +132,7 @@ function backward(inspected: InspectedRun): Entry[] {
     const undone = run.history.find((event) => event.step === step && event.outcome === "undone");
     if (undone !== undefined) return recorded(run, undone);
     if (step === call?.step && call.isUndo) return inHand(inspected, step);
+    if (isAbandonedAt(run, step)) return entry(step, "Outcome unknown", { isUndo: true });
     return entry(step, run.steps.indexOf(step) > next ? "No undo" : "Not undone", { isUndo: true });
   });
 }

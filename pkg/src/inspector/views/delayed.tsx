@@ -2,11 +2,19 @@ import { useMemo } from "preact/hooks";
 import { repeatOf } from "../../broker/add-on.js";
 import type { DelayedMessage } from "../../broker/index.js";
 import { useInspection } from "../context.js";
-import { ActionButton, TimeField, timeOf } from "../controls.js";
+import { ActionButton, Badge, TimeField, timeOf } from "../controls.js";
 import { countdown, localTime } from "../format.js";
 import { BODY, type Column } from "../grid.js";
+import type { Monitor } from "../monitor.js";
 import { EndSeriesButton, ruleText, seriesText } from "../series.js";
 import { Table, type LiveSource } from "../table.js";
+import { delayedObstacle } from "../waits.js";
+
+/** `waitsFor` says why it is still here after its time. */
+type Row = DelayedMessage & { waitsFor?: string };
+
+/** No call tells whether the application has such a store. */
+export const OWN_STORE = "Delayed messages in an application’s own store are listed only if the inspector has a broker that was opened with that store.";
 
 const TOO_LATE = "Nothing changed: the message had already been delivered or cancelled.";
 const MOVES_ONE = "Only this occurrence moves, and the series goes on by its rule after it. It is left out if an earlier one is not done by then.";
@@ -16,8 +24,8 @@ function ruleOf({ headers }: DelayedMessage): string {
   return repeat === null ? "–" : ruleText(repeat);
 }
 
-const COLUMNS: Column<DelayedMessage>[] = [
-  { title: "Due", width: 104, cell: (row) => countdown(row.time) },
+const COLUMNS: Column<Row>[] = [
+  { title: "Due", width: 104, cell: (row) => (row.waitsFor ? <Badge tone="bad">Queue off</Badge> : countdown(row.time)) },
   { title: "At", width: 164, kind: "extra", cell: (row) => localTime(row.time) },
   { title: "Repeats", width: 150, kind: "minor", cell: ruleOf },
   { title: "Destination", width: 150, kind: "minor", cell: (row) => row.destination },
@@ -27,15 +35,36 @@ const COLUMNS: Column<DelayedMessage>[] = [
 
 const seriesKeyOf = ({ headers, properties }: DelayedMessage): string | undefined => (repeatOf(headers) ? properties["key"] : undefined);
 
+async function obstacleAt(monitor: Monitor, destination: string): Promise<string | undefined> {
+  const [conversation] = await monitor.hook.conversations([destination]);
+  const sender = conversation?.sides.find(({ endpoint }) => endpoint.conversationHandle === destination);
+  return sender && delayedObstacle(sender, monitor);
+}
+
 export function Delayed() {
-  const { delayed } = useInspection().broker;
-  const source = useMemo<LiveSource<DelayedMessage>>(() => ({
-    rows: () => delayed.select(),
-    count: () => delayed.count(),
-    // A series stays selected from one occurrence to the next.
-    key: (row) => (repeatOf(row.headers) ? JSON.stringify([row.destination, seriesKeyOf(row)]) : row.messageId),
-    isAffected: (change) => change.delayed,
-  }), []);
+  const { broker: { delayed }, monitor } = useInspection();
+  const source = useMemo<LiveSource<Row>>(() => {
+    const live: LiveSource<Row> = {
+      async *rows() {
+        const obstacles = new Map<string, string | undefined>();
+        live.isVolatile = false;
+        for await (const row of delayed.select()) {
+          const { destination } = row;
+          const isDue = Number(row.time) <= Date.now();
+          if (isDue && !obstacles.has(destination)) obstacles.set(destination, await obstacleAt(monitor, destination));
+          // Switching a queue is no change of the delayed messages.
+          live.isVolatile ||= isDue;
+          const waitsFor = isDue ? obstacles.get(destination) : undefined;
+          yield waitsFor === undefined ? row : { ...row, waitsFor };
+        }
+      },
+      count: () => delayed.count(),
+      // A series stays selected from one occurrence to the next.
+      key: (row) => (repeatOf(row.headers) ? JSON.stringify([row.destination, seriesKeyOf(row)]) : row.messageId),
+      isAffected: (change) => change.delayed,
+    };
+    return live;
+  }, []);
 
   function actions(row: DelayedMessage) {
     const { messageId, destination, time } = row;
@@ -59,5 +88,5 @@ export function Delayed() {
     );
   }
 
-  return <Table noun="delayed message" source={source} columns={COLUMNS} actions={actions} empty="No messages are scheduled." />;
+  return <Table noun="delayed message" source={source} columns={COLUMNS} actions={actions} empty="This page finds no delayed messages." notes={<p class="note">{OWN_STORE}</p>} />;
 }

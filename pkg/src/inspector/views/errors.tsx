@@ -98,8 +98,9 @@ export function Errors() {
     async *rows() {
       const found = new Map<string, ErrorGroup>();
       for (const row of (await monitor.failures.read()).all) {
-        const { failedQueue, exceptionType, exceptionMessage, stackTrace, timeOfFailure } = row;
-        const count = (found.get(causeOf(row))?.count ?? 0) + 1;
+        const known = found.get(causeOf(row));
+        const { failedQueue, exceptionType, exceptionMessage, stackTrace, timeOfFailure } = known && known.timeOfFailure > row.timeOfFailure ? known : row;
+        const count = (known?.count ?? 0) + 1;
         if (queue === "" || queue === failedQueue) found.set(causeOf(row), { failedQueue, exceptionType, exceptionMessage, stackTrace, timeOfFailure, count });
       }
       yield* found.values();
@@ -122,7 +123,7 @@ export function Errors() {
     return bulkFor(group.failedQueue).map((bulk) => <BulkButton key={bulk.verb} bulk={bulk} noun="failed message" scope="group" rows={rows} />);
   }
 
-  const empty = queue === "" ? "No message has failed." : `No message of ${quoted(queue)} has failed.`;
+  const empty = queue === "" ? "There are no failed messages." : `${quoted(queue)} has no failed messages.`;
   const filters = (
     <>
       {queueSelect}

@@ -19,7 +19,7 @@ export function Overview() {
     "Queued": Math.max(0, sum(queues.map((queue) => queue.ready)) - failed),
     "Retained": sum(queues.map((queue) => queue.retained)),
     "Endpoints": sum(Object.values(stats.openConversations)),
-    "Delayed": stats.delayed,
+    "Delayed, built-in store": stats.delayed,
     "To transmit": stats.transmissionQueued,
     "Failed or on hold": failed,
   };

@@ -13,6 +13,7 @@ import { returnable, useCanReturn } from "../returnable.js";
 import { isSaga } from "../runs.js";
 import { EndSeriesButton, seriesText } from "../series.js";
 import { Table, type LiveSource } from "../table.js";
+import { OWN_STORE } from "./delayed.js";
 
 const STATES: Record<PendingMessage["state"], [name: string, tone: Tone]> = {
   ready: ["Ready", "good"],
@@ -213,7 +214,7 @@ export function Pending(): VNode {
         hasRuns ? <RunLink saga={queue} id={row.key} /> : <PendingButtons queue={queue} row={row} whole={whole} />
       }
       bulk={hasRuns ? [bulkRetry] : [bulkRetry, bulkCancel]}
-      empty={`“${queue}” has no pending messages${chosen}.${hasRuns ? " A run that waits for a signal has none, and is listed in Sagas." : ""}`}
+      empty={`This page finds no pending messages${chosen} in “${queue}”. ${hasRuns ? "A run that waits for a signal has none, and is listed in Sagas." : OWN_STORE}`}
     >
       {keyField}
       {queueSelect}

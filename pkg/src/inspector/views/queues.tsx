@@ -28,8 +28,8 @@ const COLUMNS: Column<Queue>[] = [
 const alarming = (count: number) => <span class={count > 0 ? "bad" : "quiet"}>{number(count)}</span>;
 
 function status(queue: Queue) {
-  const isPoisoned = queue.isPoisonMessageHandlingEnabled && queue.consecutiveRollbacks >= POISON_LIMIT;
-  if (!queue.isReceiveEnabled) return <Badge tone="bad">{isPoisoned ? "Off: poison" : "Off"}</Badge>;
+  // The broker does not store who has switched it off.
+  if (!queue.isReceiveEnabled) return <Badge tone="bad">Off</Badge>;
   return queue.isActivationEnabled ? <Badge tone="good">On</Badge> : <Badge tone="warn">Paused</Badge>;
 }
 

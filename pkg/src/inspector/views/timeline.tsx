@@ -165,7 +165,7 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
         actions={(step, whole) => <StepButtons step={step} whole={whole} isInGroup={isGroup} outline={outline} />}
         empty={
           first === undefined
-            ? "Nothing is stored under this id. Handled messages are kept only with archive: true."
+            ? "Nothing is stored under this id. An ended conversation shows only while the archive has its messages."
             : "No message is stored."
         }
       >
