@@ -20,7 +20,7 @@ export function ActionButton({ isDisabled = false, ...action }: Action & { isDis
 }
 
 /** One in a grid is left out of the tab order, so the details of its row must have it too. */
-export function GoButton({ children, isInGrid, ...place }: Place & { children: string; isInGrid?: boolean }) {
+export function GoButton({ children, isInGrid, ...place }: Place & { children: ComponentChildren; isInGrid?: boolean }) {
   const { go } = useInspection();
   return <button class="link" tabIndex={isInGrid ? -1 : undefined} onClick={() => go(place)}>{children}</button>;
 }

@@ -6,10 +6,10 @@ import { errorText, number } from "./format.js";
 import { print } from "./print.js";
 
 /** Conversations that are read in one storage transaction. */
-const PAGE = 256;
+export const PAGE = 256;
 const STATE_LENGTH = 2_000;
 
-export const SEARCHED = `names, ids and the first ${number(STATE_LENGTH)} characters of the group state. Messages and Archive search bodies`;
+export const SEARCHED = `the columns, ids and the first ${number(STATE_LENGTH)} characters of the group state. Messages and Archive search bodies`;
 
 export type Side = InspectedConversation["sides"][number];
 

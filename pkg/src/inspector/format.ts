@@ -2,18 +2,23 @@
 import { isBrokerError } from "../broker/index.js";
 
 const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
+const QUOTED_LENGTH = 80;
 const SYSTEM_PREFIX = "http://schemas.microsoft.com/SQL/ServiceBroker/";
 
 export const number = (value: number): string => NUMBER.format(value);
 export const counted = (count: number, noun: string): string => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
 export const clipped = (text: string, length: number): string => (text.length > length ? `${text.slice(0, length)}…` : text);
+export const isUuid = (text: string): boolean => /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(text);
 export const isSystemType = (name: string): boolean => name.startsWith(SYSTEM_PREFIX);
 export const typeName = (name: string): string => name.replace(SYSTEM_PREFIX, "");
-/** The end of an id tells conversations apart, and the start their two sides. */
-export const shortId = (id: string): string => `${id.slice(0, 2)}…${id.slice(-6)}`;
+/** How many characters a shortened id keeps. They are its last, because ids may share their beginning. */
+export const ID_END = 8;
+export const shortId = (id: string): string => (id.length > ID_END + 1 ? `…${id.slice(-ID_END)}` : id);
 export const errorText = (error: unknown): string => (isBrokerError(error) ? `${error.code}: ${error.message}` : String(error));
-/** A name or a key, as a sentence quotes it. */
-export const quoted = (name: string): string => `“${clipped(name, 80)}”`;
+/** A name, as a sentence quotes it. */
+export const quoted = (name: string): string => `“${clipped(name, QUOTED_LENGTH)}”`;
+/** Likewise for an id or a key. */
+export const quotedId = (id: string): string => `“${id.length > QUOTED_LENGTH ? shortId(id) : id}”`;
 /** An error's text as the end of a sentence. */
 export const sentence = (text: string): string => clipped(text.trim(), 400).replace(/([^.!?…])$/, "$1.");
 

@@ -2,6 +2,7 @@
 import { elementScroll, observeElementOffset, observeElementRect, Virtualizer } from "@tanstack/virtual-core";
 import type { ComponentChildren, RefObject } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { Id } from "./cells.js";
 import { useRedraw } from "./context.js";
 import { clipped } from "./format.js";
 import { MAX_ROWS, type Entry, type Listing } from "./listing.js";
@@ -21,8 +22,8 @@ export interface Column<R> {
   kind?: string;
   /** Replaces `kind` in a list with stored requests, where the body says most about a row. */
   kindWithRequests?: string;
-  /** `other` finds another row that the list has read, by its `Source.key`. */
-  cell(row: R, preview: string, other: (key: string) => R | undefined): ComponentChildren;
+  /** A search reads this too. */
+  cell(row: R, preview: string): ComponentChildren;
 }
 
 export const BODY: Column<unknown> = {
@@ -31,7 +32,12 @@ export const BODY: Column<unknown> = {
 };
 
 /** Left out while no row has a key. */
-export const KEY: Column<{ key: string | null }> = { title: "Key", width: 120, kind: "mono", kindWithRequests: "mono minor", cell: (row) => row.key ?? "–" };
+export const KEY: Column<{ key: string | null }> = { title: "Key", width: 120, kind: "mono", kindWithRequests: "mono minor", cell: (row) => <Id>{row.key ?? "–"}</Id> };
+
+/** What a column shows of a row. */
+export function contentOf<R>(column: Column<R>, { row, preview, request }: Pick<Entry<R>, "row" | "preview" | "request">): ComponentChildren {
+  return column.title === BODY.title && request ? <span class="request">{request.map((part) => <span>{part}</span>)}</span> : column.cell(row, preview);
+}
 
 interface GridProps<R extends object> {
   element: RefObject<HTMLDivElement | null>;
@@ -119,9 +125,7 @@ export function Grid<R extends object>({ element, label, columns: all, listing, 
           </div>
         )}
         {entry === undefined ? <div role="gridcell" class="quiet">Loading…</div> : columns.map((column) => {
-          const content = column.title === BODY.title && entry.request
-            ? <span class="request">{entry.request.map((part) => <span>{part}</span>)}</span>
-            : column.cell(entry.row, entry.preview, (key) => listing.entryOf(key)?.row);
+          const content = contentOf(column, entry);
           return <div role="gridcell" {...layout(column)}>{typeof content === "string" ? clipped(content, CELL_LENGTH) : content}</div>;
         })}
       </div>

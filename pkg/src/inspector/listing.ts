@@ -41,6 +41,9 @@ export interface Entry<R> {
 /** A result, and a run's input, are treated like a message's body. */
 export const bodyField = (row: object): "body" | "result" | "input" => ("result" in row ? "result" : "input" in row ? "input" : "body");
 export const bodyOf = (row: object): unknown => Reflect.get(row, bodyField(row));
+export const previewOf = (row: object): string => (bodyOf(row) === undefined ? "" : print(bodyOf(row), PREVIEW_LENGTH));
+
+export type Matcher<R> = (row: R) => boolean;
 
 interface Walk<R> {
   rows: AsyncIterator<R> | Iterator<R>;
@@ -56,7 +59,7 @@ export class Listing<R extends object> {
   error: string | undefined;
 
   readonly #source: Source<R>;
-  readonly #search: string;
+  readonly #matches: Matcher<R> | undefined;
   readonly #notify: () => void;
   readonly #stop = new AbortController();
   readonly #pacer = new Pacer(() => this.#enqueue(() => this.#restart()), this.#stop.signal);
@@ -64,9 +67,10 @@ export class Listing<R extends object> {
   #lastNeeded = 0;
   #work = Promise.resolve();
 
-  constructor(source: Source<R>, search: string, notify: () => void) {
+  /** Without `matches`, it has all rows. */
+  constructor(source: Source<R>, matches: Matcher<R> | undefined, notify: () => void) {
     this.#source = source;
-    this.#search = search.toLowerCase();
+    this.#matches = matches;
     this.#notify = notify;
   }
 
@@ -124,7 +128,7 @@ export class Listing<R extends object> {
     let sliceStart = performance.now();
     for await (const row of this.#source.rows()) {
       const key = this.#source.key(row);
-      if (!seen.has(key) && this.#matches(row)) yield row;
+      if (!seen.has(key) && this.#matches?.(row) !== false) yield row;
       seen.add(key);
       if (performance.now() - sliceStart > SLICE) sliceStart = await rested();
     }
@@ -140,7 +144,7 @@ export class Listing<R extends object> {
 
   async #restart(): Promise<void> {
     const { compare } = this.#source;
-    const count = this.#search ? undefined : await this.#source.count?.();
+    const count = this.#matches ? undefined : await this.#source.count?.();
     const source = this.#source.rows();
     const rows = Symbol.asyncIterator in source ? source[Symbol.asyncIterator]() : source[Symbol.iterator]();
     const walk: Walk<R> = { rows, entries: [], positions: new Map(), count, isComplete: false, hasKeys: false, hasRequests: false };
@@ -167,22 +171,14 @@ export class Listing<R extends object> {
   #add(walk: Walk<R>, row: R): void {
     const key = this.#source.key(row);
     // A message that is rescheduled during a walk can turn up twice.
-    if (walk.positions.has(key) || !this.#matches(row)) return;
-    const body = bodyOf(row);
-    const preview = body === undefined ? "" : print(body, PREVIEW_LENGTH);
+    if (walk.positions.has(key) || this.#matches?.(row) === false) return;
+    const preview = previewOf(row);
     const request = requestLine(row);
     walk.hasKeys ||= "key" in row && row.key !== null;
     walk.hasRequests ||= request !== undefined;
-    const isBodyDropped = preview.length > PREVIEW_LENGTH || new Surveyor().look(body).size > KEPT_BYTES;
+    const isBodyDropped = preview.length > PREVIEW_LENGTH || new Surveyor().look(bodyOf(row)).size > KEPT_BYTES;
     walk.positions.set(key, walk.entries.length);
     walk.entries.push({ key, row: isBodyDropped ? { ...row, [bodyField(row)]: undefined } : row, preview, request, isBodyDropped });
-  }
-
-  #matches(row: R): boolean {
-    if (this.#search === "") return true;
-    const contains = (value: unknown) => typeof value === "string" && value.toLowerCase().includes(this.#search);
-    const body = bodyOf(row);
-    return contains(requestLine(row)?.join("")) || Object.values({ ...row, [bodyField(row)]: body === undefined ? "" : print(body, BODY_LENGTH) }).some(contains);
   }
 }
 

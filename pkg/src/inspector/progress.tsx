@@ -1,9 +1,8 @@
 // The state of a running message, with its progress. It listens by itself, so a report reads no storage and redraws only this cell.
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { PendingMessage, Progress } from "../broker/index.js";
 import { useInspection } from "./context.js";
-import { Badge } from "./controls.js";
 import { number } from "./format.js";
 
 const COMPACT = new Intl.NumberFormat("en", { notation: "compact" });
@@ -26,18 +25,25 @@ function useProgress(row: PendingMessage): Progress | null {
   return heard !== undefined && (heard.row === row || row.progress !== null) ? heard.progress : row.progress;
 }
 
-/** The amounts have no unit, because a handler may count anything. `name` tells the bars apart for a screen reader. */
-export function Running({ row, name }: { row: PendingMessage; name: string }): VNode {
+interface RunningProps {
+  row: PendingMessage;
+  /** Tells the bars apart for a screen reader. */
+  name: string;
+  /** The badge. */
+  children: ComponentChildren;
+}
+
+/** The amounts have no unit, because a handler may count anything. */
+export function Running({ row, name, children }: RunningProps): VNode {
   const progress = useProgress(row);
-  if (progress === null) return <Badge tone="good">Running</Badge>;
+  if (progress === null) return <>{children}</>;
   const { loaded, total } = progress;
   // As in a ProgressEvent, a total of 0 is unknown.
   const percent = total ? Math.min(100, Math.floor((100 * loaded) / total)) : undefined;
   const amounts = total ? `${number(loaded)} of ${number(total)}` : `${number(loaded)} so far`;
   return (
     <div class="progress" title={amounts}>
-      <Badge tone="good">Running</Badge>{" "}
-      <span class="quiet">{percent === undefined ? COMPACT.format(loaded) : `${percent}%`}</span>
+      {children} <span class="quiet">{percent === undefined ? COMPACT.format(loaded) : `${percent}%`}</span>
       <progress
         aria-label={`Progress of ${name}`}
         aria-valuetext={percent === undefined ? amounts : `${percent}%, ${amounts}`}

@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import type { Broker, PendingMessage, Repeat } from "../broker/index.js";
 import { useInspection } from "./context.js";
 import { ActionButton } from "./controls.js";
-import { clockTime, number, quoted } from "./format.js";
+import { clockTime, number, quotedId } from "./format.js";
 
 const DAYS = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 const UNITS = [
@@ -46,7 +46,7 @@ export function EndSeriesButton({ queue, seriesKey }: { queue: string; seriesKey
   return (
     <ActionButton
       label="End series"
-      question={`End the series ${quoted(seriesKey)}?`}
+      question={`End the series ${quotedId(seriesKey)}?`}
       isDestructive
       consequence="Its next occurrence is deleted, and no other follows. One that has arrived stays. The application can start the series again."
       run={end}

@@ -9,10 +9,11 @@ import { Details } from "./details.js";
 import { DownloadButton, type About } from "./download.js";
 import { counted, number } from "./format.js";
 import { Grid, ROW_HEIGHT, type Column } from "./grid.js";
-import { BODY_LENGTH, Listing, MAX_ROWS, type Entry, type Source } from "./listing.js";
+import { BODY_LENGTH, Listing, MAX_ROWS, type Entry, type Matcher, type Source } from "./listing.js";
+import { matcherOf } from "./search.js";
 
 const SHORT_LIST = 1_000;
-const BODIES = `the rows’ texts, and the first ${number(BODY_LENGTH)} characters of a body`;
+const BODIES = `the columns except running times, ids, and the first ${number(BODY_LENGTH)} characters of a body`;
 
 export interface LiveSource<R> extends Source<R> {
   /** Whether a commit affects the rows. Without it they are read again whenever the monitor has read. */
@@ -52,7 +53,10 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
   const { place } = useInspection();
   const [typed, searchField] = useField("search", `Search ${noun}s`, "Search");
   const search = typed.trim();
-  const listing = useListing(source, search);
+  // A timeline's columns change as it is read, which must not start the list afresh.
+  const shown = useRef(columns);
+  shown.current = columns;
+  const listing = useListing(source, useMemo(() => matcherOf(search, () => shown.current), [search]));
   const grid = useRef<HTMLDivElement>(null);
   const [selection, setSelection] = useState<{ listing: Listing<R>; entry: Entry<R> }>();
   const chosen = selection?.listing === listing ? selection.entry : undefined;
@@ -135,10 +139,10 @@ function totalText({ total, entries, error }: Pick<Listing<object>, "total" | "e
   return (total > MAX_ROWS ? `First ${number(MAX_ROWS)} of ` : "") + counted(total, noun);
 }
 
-export function useListing<R extends object>(source: LiveSource<R>, search: string): Listing<R> {
+export function useListing<R extends object>(source: LiveSource<R>, matches?: Matcher<R>): Listing<R> {
   const { broker, readAt } = useInspection();
   const redraw = useRedraw();
-  const listing = useMemo(() => new Listing(source, search, redraw), [source, search]);
+  const listing = useMemo(() => new Listing(source, matches, redraw), [source, matches]);
   const refresh = () => document.hidden || listing.refresh();
   useLayoutEffect(() => {
     const stop = new AbortController();

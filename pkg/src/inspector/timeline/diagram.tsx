@@ -1,6 +1,7 @@
 // One row of the sequence diagram. Lines are SVG. Labels are HTML, which can shorten a long name.
 import type { VNode } from "preact";
-import { clipped, countdown, localTime } from "../format.js";
+import { Countdown } from "../cells.js";
+import { clipped, localTime } from "../format.js";
 import type { Column } from "../grid.js";
 import type { Step } from "./steps.js";
 
@@ -54,7 +55,7 @@ function time({ time }: Pick<Step, "time">): VNode {
   return (
     <time dateTime={time.toJSON()}>
       {localTime(time).split(" ")[1]}
-      <small>{Number(time) > Date.now() ? countdown(time) : exact}</small>
+      <small>{Number(time) > Date.now() ? <Countdown until={time} /> : exact}</small>
     </time>
   );
 }
@@ -73,7 +74,7 @@ export function Services({ services }: { services: string[] }): VNode {
   );
 }
 
-export function Arrow({ step, services }: { step: Step; services: string[] }): VNode {
+export function arrow(step: Step, services: string[]): VNode {
   // When a conversation is deleted, its services go a moment before its rows.
   const width = 1 / Math.max(1, services.length);
   const at = (service: string): number => (Math.max(0, services.indexOf(service)) + 0.5) * width;

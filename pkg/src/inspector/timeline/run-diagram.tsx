@@ -50,7 +50,7 @@ const LOOKS: Record<Status, [tone: string, sign: keyof typeof SIGNS]> = {
 /** Without a step, these are about the run's end, which includes `onEnd`. */
 const IN_HAND: Status[] = ["Under way", "Retrying", "Waiting", "Stuck"];
 
-export function RunMark({ row, steps }: { row: RunRow; steps: string[] }): VNode {
+export function runMark(row: RunRow, steps: string[]): VNode {
   const { isUndo, status } = row;
   const step = row.step ?? (IN_HAND.includes(status) ? "End" : null);
   const { from, to, mark } = row[POSITION];

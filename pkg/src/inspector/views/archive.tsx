@@ -2,9 +2,10 @@ import { useMemo } from "preact/hooks";
 import type { ArchiveRow } from "../../broker/add-on.js";
 import type { Broker } from "../../broker/index.js";
 import { whyDropped, type Dropped } from "../causes.js";
+import { Id } from "../cells.js";
 import { useInspection } from "../context.js";
 import { ActionButton, GoButton, TimeField, timeOf, useOrder } from "../controls.js";
-import { counted, localTime, shortId, typeName } from "../format.js";
+import { counted, localTime, typeName } from "../format.js";
 import { BODY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
 
@@ -18,7 +19,7 @@ const COLUMNS: Column<Row>[] = [
   { title: "Queue", width: 110, cell: (row) => row.queue },
   { title: "Status", width: 100, kind: "extra", cell: (row) => STATUSES[row.status] },
   { title: "Type", width: 120, kind: "minor", cell: (row) => typeName(row.messageTypeName) },
-  { title: "Conversation", width: 120, kind: "mono extra", cell: (row) => shortId(row.conversationId) },
+  { title: "Conversation", width: 120, kind: "mono extra", cell: (row) => <Id>{row.conversationId}</Id> },
   { title: "Why it was dropped", width: 320, kind: "wide", cell: (row) => row.whyDropped ?? <span class="quiet">Not dropped</span> },
   { ...BODY, width: 160 },
 ];

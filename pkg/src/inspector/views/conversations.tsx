@@ -1,9 +1,9 @@
 import { useMemo } from "preact/hooks";
+import { Age, Id } from "../cells.js";
 import { useInspection } from "../context.js";
 import { Badge, GoButton, useOrder, useSelect } from "../controls.js";
 import { listConversations, SEARCHED, servicesOf, statePreviews, type Conversation } from "../conversations.js";
 import { Drops } from "../drops.js";
-import { age, shortId } from "../format.js";
 import type { Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
 import { isStuck, waitOf, WAITS, type Wait } from "../waits.js";
@@ -34,8 +34,8 @@ const COLUMNS: Column<Row>[] = [
   { title: "Conversation", width: 170, kind: "wide", cell: (row) => <GoButton isInGrid view="Conversations" timeline={timelineOf(row)}>{`${row.from} → ${row.to}`}</GoButton> },
   { title: "State", width: 116, cell: ({ state }) => <Badge tone={WAITS[state]}>{state}</Badge> },
   { title: "Waits for", width: 300, kind: "wide grow minor", cell: (row) => row.waitsFor.replace(/^It waits for /, "") },
-  { title: "Group state, key or id", width: 260, kind: "mono extra", cell: (row) => row.groupState || (row.key ?? shortId(row.conversationId)) },
-  { title: "Age", width: 72, kind: "number", cell: (row) => age(row.createdAt) },
+  { title: "Group state, key or id", width: 260, kind: "mono extra", cell: (row) => row.groupState || <Id>{row.key ?? row.conversationId}</Id> },
+  { title: "Age", width: 72, kind: "number", cell: (row) => <Age since={row.createdAt} /> },
 ];
 
 function rowOf(conversation: Conversation, [state, waitsFor]: Wait, previews: Map<string, string>): Row {

@@ -1,9 +1,10 @@
 import { useMemo } from "preact/hooks";
 import { repeatOf } from "../../broker/add-on.js";
 import type { DelayedMessage } from "../../broker/index.js";
+import { Countdown, Id } from "../cells.js";
 import { useInspection } from "../context.js";
 import { ActionButton, Badge, TimeField, timeOf } from "../controls.js";
-import { countdown, localTime } from "../format.js";
+import { isUuid, localTime } from "../format.js";
 import { BODY, type Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
 import { EndSeriesButton, ruleText, seriesText } from "../series.js";
@@ -25,10 +26,10 @@ function ruleOf({ headers }: DelayedMessage): string {
 }
 
 const COLUMNS: Column<Row>[] = [
-  { title: "Due", width: 104, cell: (row) => (row.waitsFor ? <Badge tone="bad">Queue off</Badge> : countdown(row.time)) },
+  { title: "Due", width: 104, cell: (row) => (row.waitsFor ? <Badge tone="bad">Queue off</Badge> : <Countdown until={row.time} />) },
   { title: "At", width: 164, kind: "extra", cell: (row) => localTime(row.time) },
   { title: "Repeats", width: 150, kind: "minor", cell: ruleOf },
-  { title: "Destination", width: 150, kind: "minor", cell: (row) => row.destination },
+  { title: "Destination", width: 150, kind: "minor", cell: ({ destination }) => (isUuid(destination) ? <Id>{destination}</Id> : destination) },
   BODY,
   { title: "Retries", width: 76, kind: "number extra", cell: (row) => row.numberOfRetries },
 ];

@@ -10,7 +10,7 @@ import { archiveSource } from "./archive.js";
 export function DroppedCard(): VNode | null {
   const { broker } = useInspection();
   const source = useMemo(() => archiveSource(broker, true), [broker]);
-  const { entries, total } = useListing(source, "");
+  const { entries, total } = useListing(source);
   const counts = new Map<string, number>();
   for (const why of entries.flatMap(({ row }) => row.whyDropped ?? [])) counts.set(why, (counts.get(why) ?? 0) + 1);
   if (counts.size === 0) return null;

@@ -1,11 +1,12 @@
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import type { FailedMessage } from "../../broker/index.js";
 import { BulkButton, outcomeOf, type Bulk } from "../bulk.js";
+import { Age } from "../cells.js";
 import { useInspection } from "../context.js";
 import { ActionButton, Badge, GoButton, named, RunLink, useSelect } from "../controls.js";
 import { EditButton } from "../edit.js";
 import { isOnHold, type Failure } from "../failures.js";
-import { age, counted, errorText, number, quoted } from "../format.js";
+import { counted, errorText, isUuid, number, quoted } from "../format.js";
 import { BODY, KEY, type Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
 import { returnable, useCanReturn } from "../returnable.js";
@@ -17,12 +18,12 @@ type Cause = Pick<Failure, "failedQueue" | "exceptionType" | "exceptionMessage">
 type ErrorGroup = Cause & Pick<Failure, "timeOfFailure" | "stackTrace"> & { count: number };
 
 /** A dialog's message that could not be sent has its sender's handle for a queue. */
-const sourceOf = ({ failedQueue }: Cause) => (/^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(failedQueue) ? "(sending)" : failedQueue);
+const sourceOf = ({ failedQueue }: Cause) => (isUuid(failedQueue) ? "(sending)" : failedQueue);
 
 const SOURCE: Column<Cause> = { title: "Source", width: 110, kindWithRequests: "minor", cell: sourceOf };
 const ERROR: Column<Cause> = { title: "Error", width: 280, kind: "wide", cell: (row) => row.exceptionMessage };
 const KIND: Column<Cause> = { title: "Kind", width: 160, kind: "extra", cell: (row) => row.exceptionType };
-const FAILED: Column<Pick<Failure, "timeOfFailure">> = { title: "Failed", width: 110, kind: "number minor", cell: (row) => `${age(row.timeOfFailure)} ago` };
+const FAILED: Column<Pick<Failure, "timeOfFailure">> = { title: "Failed", width: 110, kind: "number minor", cell: (row) => <><Age since={row.timeOfFailure} /> ago</> };
 const KEPT: Column<FailedMessage> = {
   title: "State", width: 112, kind: "minor", cell: (row) => (isOnHold(row) ? <Badge tone="bad">On hold</Badge> : <Badge tone="quiet">Error queue</Badge>),
 };
@@ -133,7 +134,7 @@ export function Errors() {
       ))}
     </>
   );
-  return grouping === "cause" ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} actions={groupActions} searched="queues and errors" empty={empty}>{filters}</Table> : (
+  return grouping === "cause" ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} actions={groupActions} searched="the columns except running times" empty={empty}>{filters}</Table> : (
     <Table<FailedMessage> noun="failed message" source={messages} columns={COLUMNS} bulk={bulkFor(queue)} empty={empty}
       actions={(row, whole) => (isSaga(queues, row.failedQueue)
         ? <RunLink saga={row.failedQueue} id={row.key} />

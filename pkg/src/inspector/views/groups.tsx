@@ -1,9 +1,10 @@
 import { useMemo } from "preact/hooks";
 import type { ConversationGroup } from "../../broker/index.js";
+import { Id } from "../cells.js";
 import { useInspection } from "../context.js";
 import { Badge, GoButton, useSelect } from "../controls.js";
 import { listConversations, SEARCHED, statePreviews } from "../conversations.js";
-import { number, shortId } from "../format.js";
+import { number } from "../format.js";
 import type { Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
 import { waitOf, WAITS, worst, type Wait } from "../waits.js";
@@ -13,7 +14,7 @@ const HOLDERS = { this: "This tab", other: "Other tab or worker" };
 type Row = ConversationGroup & { state: Wait[0]; waitsFor: string; groupState: string };
 
 const COLUMNS: Column<Row>[] = [
-  { title: "Group", width: 110, kind: "mono extra", cell: (row) => shortId(row.conversationGroupId) },
+  { title: "Group", width: 110, kind: "mono extra", cell: (row) => <Id>{row.conversationGroupId}</Id> },
   { title: "Service", width: 120, kind: "wide", cell: (row) => <GoButton isInGrid view="Groups" timeline={{ group: row.conversationGroupId }}>{row.service}</GoButton> },
   { title: "State", width: 116, cell: ({ state }) => <Badge tone={WAITS[state]}>{state}</Badge> },
   { title: "Group state", width: 200, kind: "wide grow mono minor", cell: (row) => row.groupState },

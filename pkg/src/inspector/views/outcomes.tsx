@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { isBrokerError, type Broker, type Outcome, type PendingFilter } from "../../broker/index.js";
+import { Id } from "../cells.js";
 import { useInspection } from "../context.js";
 import { Badge, named, type Tone, useField, useSelect } from "../controls.js";
 import { localTime, shortId } from "../format.js";
@@ -22,7 +23,7 @@ const COLUMNS: Column<Row>[] = [
   { title: "State", width: 100, cell: ({ state }) => <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge> },
   { title: "Result", width: 300, kind: "wide mono", cell: summary },
   { title: "Time", width: 164, kind: "extra", cell: (row) => localTime(row.at) },
-  { title: "Id", width: 96, kind: "mono extra", cell: (row) => shortId(row.messageId) },
+  { title: "Id", width: 96, kind: "mono extra", cell: (row) => <Id>{row.messageId}</Id> },
 ];
 
 function summary(row: Row, preview: string): string {

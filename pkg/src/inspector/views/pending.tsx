@@ -3,10 +3,11 @@ import { useMemo } from "preact/hooks";
 import { type Broker, type PendingFilter, type PendingMessage, SystemMessage } from "../../broker/index.js";
 import { BlockerButton } from "../blocker.js";
 import { type Bulk, outcomeOf } from "../bulk.js";
+import { Countdown, Id } from "../cells.js";
 import { useInspection } from "../context.js";
 import { ActionButton, Badge, GoButton, RunLink, type Tone, useField, useQueueChoice, useSelect } from "../controls.js";
 import { EditButton } from "../edit.js";
-import { countdown, isSystemType, quoted, shortId } from "../format.js";
+import { isSystemType, quotedId, shortId } from "../format.js";
 import { BODY, KEY, type Column } from "../grid.js";
 import { Running } from "../progress.js";
 import { returnable, useCanReturn } from "../returnable.js";
@@ -23,8 +24,8 @@ const STATES: Record<PendingMessage["state"], [name: string, tone: Tone]> = {
 };
 const STATE_CHOICES = [
   ["", "Any state"],
-  ["ready", "Ready or blocked"],
-  ["delayed", "Delayed"],
+  ["ready", "Ready, running or waiting"],
+  ["delayed", "Delayed or series"],
   ["retrying", "Retrying"],
   ["failed", "Failed or on hold"],
 ] as const;
@@ -41,8 +42,8 @@ const COLUMNS: Column<PendingMessage>[] = [
   { title: "State", width: 132, cell: badge },
   { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts },
   { title: "Reason", width: 300, kind: "wide minor", cell: reason },
-  { title: "Due", width: 104, kind: "minor", cell: (row) => countdown(row.dueAt) },
-  { title: "Id", width: 96, kind: "mono extra", cell: (row) => shortId(row.messageId) },
+  { title: "Due", width: 104, kind: "minor", cell: (row) => <Countdown until={row.dueAt} /> },
+  { title: "Id", width: 96, kind: "mono extra", cell: (row) => <Id>{row.messageId}</Id> },
   { ...BODY, width: 140 },
 ];
 
@@ -52,7 +53,12 @@ const seriesOf = ({ state, repeat, dueAt }: PendingMessage): string | undefined 
 
 function badge(row: PendingMessage): VNode {
   const { key, messageId, state, running, blockedBy, lastError } = row;
-  if (running) return <Running row={row} name={key === null ? shortId(messageId) : quoted(key)} />;
+  if (running)
+    return (
+      <Running row={row} name={key === null ? shortId(messageId) : quotedId(key)}>
+        <Badge tone="good">Running</Badge>
+      </Running>
+    );
   if (row.onHold) return <Badge tone="bad">On hold</Badge>;
   if (seriesOf(row)) return <Badge tone="quiet">Series</Badge>;
   if (state === "ready" && blockedBy !== null) return <Badge tone="quiet">Blocked</Badge>;
@@ -60,11 +66,11 @@ function badge(row: PendingMessage): VNode {
   return <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge>;
 }
 
-function reason(row: PendingMessage, _: string, other: (id: string) => PendingMessage | undefined): string {
-  const { key, blockedBy, lastError } = row;
+function reason(row: PendingMessage): string {
+  const { blockedBy, lastError, after } = row;
   if (blockedBy === null) return lastError ?? seriesOf(row) ?? "–";
-  const itsKey = other(blockedBy)?.key ?? key;
-  const name = itsKey === null || itsKey === key ? shortId(blockedBy) : quoted(itsKey);
+  const awaited = after.find(({ messageIds }) => messageIds.includes(blockedBy));
+  const name = awaited === undefined ? shortId(blockedBy) : quotedId(awaited.key);
   return `Waits for ${name}${lastError === null ? "" : `. ${lastError}`}`;
 }
 
@@ -203,8 +209,8 @@ export function Pending(): VNode {
   };
 
   const hasRuns = isSaga(queues, queue);
-  const withKey = key === "" ? "" : ` with the key ${quoted(key)}`;
-  const chosen = state === "" ? withKey : `${withKey} in the state “${state}”`;
+  const withKey = key === "" ? "" : ` with the key ${quotedId(key)}`;
+  const chosen = state === "" ? withKey : `${withKey} in this state`;
   return (
     <Table
       noun="pending message"

@@ -1,8 +1,9 @@
 import { useMemo } from "preact/hooks";
 import type { QueueOptions } from "../../broker/index.js";
+import { Age } from "../cells.js";
 import { useInspection } from "../context.js";
 import { ActionButton, Badge, GoButton } from "../controls.js";
-import { age, number } from "../format.js";
+import { number } from "../format.js";
 import type { Column } from "../grid.js";
 import type { Queue as Figures } from "../monitor.js";
 import { Table, type LiveSource } from "../table.js";
@@ -20,7 +21,7 @@ const COLUMNS: Column<Queue>[] = [
   { title: "Failed", width: 64, kind: "number", cell: ({ failed }) => alarming(failed) },
   { title: "On hold", width: 76, kind: "number minor", cell: ({ onHold }) => alarming(onHold) },
   { title: "Retained", width: 96, kind: "number minor", cell: (queue) => (queue.isRetentionEnabled || queue.retained > 0 ? number(queue.retained) : "–") },
-  { title: "Oldest", width: 96, kind: "number minor", cell: (queue) => age(queue.oldestReady) },
+  { title: "Oldest", width: 96, kind: "number minor", cell: (queue) => <Age since={queue.oldestReady} /> },
   { title: "Running handlers", width: 124, kind: "number extra", cell: (queue) => number(queue.readers) },
   { title: "Poison", width: 72, kind: "number minor", cell: poison },
 ];

@@ -5,12 +5,12 @@ import { type RunName, useInspection } from "../context.js";
 import { ActionButton, Badge } from "../controls.js";
 import { CopyButton } from "../details.js";
 import { parsed } from "../edit.js";
-import { clipped, clockTime, quoted } from "../format.js";
+import { clipped, clockTime, quoted, quotedId } from "../format.js";
 import type { Column } from "../grid.js";
 import { canTurn, findRun, type InspectedRun, RUN_STATES, stepsWith, toneOf, waitOfRun } from "../runs.js";
 import { type LiveSource, Table } from "../table.js";
 import { TIME } from "../timeline/diagram.js";
-import { RUN_ROW_HEIGHT, RunMark } from "../timeline/run-diagram.js";
+import { RUN_ROW_HEIGHT, runMark } from "../timeline/run-diagram.js";
 import { keyOf, type RunRow, rowsOf } from "../timeline/run-events.js";
 
 const NAME_LENGTH = 80;
@@ -18,7 +18,7 @@ const NAME_LENGTH = 80;
 function columnsFor(steps: string[]): Column<RunRow>[] {
   return [
     TIME,
-    { title: "Step", width: 250, kind: "diagram path", cell: (row) => <RunMark row={row} steps={steps} /> },
+    { title: "Step", width: 250, kind: "diagram path", cell: (row) => runMark(row, steps) },
     {
       title: "Input, result or error",
       width: 180,
@@ -33,13 +33,13 @@ function SignalButton({ saga, id, step }: RunName & { step: string }): VNode {
   async function send(form: FormData): Promise<string> {
     const text = String(form.get("value")).trim();
     return (await runs.signal(id, step, text === "" ? undefined : parsed(text, "value")))
-      ? `Sent the signal to the run ${quoted(id)}.`
+      ? `Sent the signal to the run ${quotedId(id)}.`
       : `Nothing changed: the run no longer takes a signal to ${quoted(step)}.`;
   }
   return (
     <ActionButton
       label="Send signal"
-      question={`Send the signal to ${quoted(step)} of the run ${quoted(id)}?`}
+      question={`Send the signal to ${quoted(step)} of the run ${quotedId(id)}?`}
       consequence="The value becomes the step’s result, and the run goes on. Nothing checks that it is what the later steps expect. This can’t be undone."
       fields={
         <label>
@@ -56,7 +56,7 @@ export type Repairable = RunName & Pick<Run, "state" | "retryAt" | "waitingFor">
 
 export function RunButtons({ saga, id, state, retryAt, waitingFor, canCancel }: Repairable): VNode {
   const runs = useInspection().monitor.hook.runs(saga);
-  const name = `the run ${quoted(id)}`;
+  const name = `the run ${quotedId(id)}`;
   const outcome = async (change: Promise<boolean>, verb: string, why = "has moved on meanwhile"): Promise<string> =>
     (await change) ? `${verb} ${name}.` : `Nothing changed: the run ${why}.`;
   return (
@@ -123,7 +123,7 @@ export function RunTimeline({ saga, id }: RunName): VNode {
           <button type="button" class="link" onClick={back.go}>
             ← {back.view}
           </button>
-          <h2>{`Run ${quoted(id)} of ${clipped(saga, NAME_LENGTH)}`}</h2>
+          <h2>{`Run ${quotedId(id)} of ${clipped(saga, NAME_LENGTH)}`}</h2>
           <CopyButton what="id" text={() => id} />
         </div>
         {run && (

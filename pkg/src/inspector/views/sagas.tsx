@@ -1,9 +1,9 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { isBrokerError, type Run, type RunState } from "../../broker/index.js";
+import { Age, Id } from "../cells.js";
 import { type Place, type RunName, useInspection } from "../context.js";
 import { Badge, GoButton, named, useField, useSelect } from "../controls.js";
-import { age, clipped } from "../format.js";
 import type { Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
 import { canTurn, findRun, type InspectedRun, listRuns, RUN_STATES, toneOf, waitOfRun } from "../runs.js";
@@ -22,10 +22,10 @@ const COLUMNS: Column<Row>[] = [
   {
     title: "Run",
     width: 120,
-    kind: "wide",
+    kind: "wide run-id",
     cell: (row) => (
       <GoButton isInGrid {...placeOf(row)}>
-        {clipped(row.id, 300)}
+        <Id>{row.id}</Id>
       </GoButton>
     ),
   },
@@ -42,7 +42,7 @@ const COLUMNS: Column<Row>[] = [
     cell: (row) => ("outcome" in row ? row.outcome : row.waitsFor.replace(/^It waits/, "Waits")),
   },
   { title: "Input", width: 200, kind: "mono extra", cell: (_, preview) => preview },
-  { title: "Age", width: 72, kind: "number", cell: (row) => age(row.startedAt) },
+  { title: "Age", width: 72, kind: "number", cell: (row) => <Age since={row.startedAt} /> },
 ];
 
 function rowOf(found: InspectedRun, monitor: Monitor): Row {
@@ -101,7 +101,7 @@ export function Sagas(): VNode {
       columns={COLUMNS}
       actions={actions}
       onOpen={(row) => go(placeOf(row))}
-      searched="ids, waits and the start of each input"
+      searched="the columns except running times, and the start of each input"
       empty={`There are no ${state !== undefined || id !== "" ? "such " : ""}runs.`}
     >
       {idField}

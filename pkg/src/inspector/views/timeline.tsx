@@ -5,12 +5,12 @@ import { ActionButton, Badge, GoButton, useOrder } from "../controls.js";
 import { servicesOf } from "../conversations.js";
 import { CopyButton, Text } from "../details.js";
 import { EndButtons } from "../end.js";
-import { clockTime, quoted, shortId } from "../format.js";
+import { clockTime, quoted, quotedId, shortId } from "../format.js";
 import type { Column } from "../grid.js";
 import { print } from "../print.js";
 import { isSaga } from "../runs.js";
 import { Table, type LiveSource } from "../table.js";
-import { Arrow, COLUMN_WIDTH, Services, STEP_HEIGHT, TIME } from "../timeline/diagram.js";
+import { arrow, COLUMN_WIDTH, Services, STEP_HEIGHT, TIME } from "../timeline/diagram.js";
 import { lossesOf } from "../timeline/losses.js";
 import { type Group, hasState, type Outline, OutlineReader } from "../timeline/outline.js";
 import { servicesIn, stepsOf } from "../timeline/sources.js";
@@ -41,7 +41,7 @@ function columnsFor(services: string[]): Column<Step>[] {
       header: <Services services={services} />,
       width: services.length * COLUMN_WIDTH,
       kind: "diagram",
-      cell: (step) => <Arrow step={step} services={services} />,
+      cell: (step) => arrow(step, services),
     },
     { title: "Body or error", width: 180, kind: "summary mono minor", cell: summary },
   ];
@@ -92,7 +92,7 @@ function titleOf(subject: Subject, outline: Outline | undefined, services: strin
   if ("group" in subject) return `Group of ${services[0]}`;
   const [open] = outline.conversations;
   const key = open?.sides[0].endpoint.key;
-  return (open === undefined ? services : servicesOf(open)).join(" → ") + (key ? `, key ${quoted(key)}` : "");
+  return (open === undefined ? services : servicesOf(open)).join(" → ") + (key ? `, key ${quotedId(key)}` : "");
 }
 
 export function Timeline({ subject }: { subject: Subject }): VNode {

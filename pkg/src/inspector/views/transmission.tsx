@@ -1,8 +1,9 @@
 import { useMemo } from "preact/hooks";
 import type { TransmissionRow } from "../../broker/index.js";
+import { Age, Countdown } from "../cells.js";
 import { useInspection } from "../context.js";
 import { ActionButton, GoButton } from "../controls.js";
-import { age, countdown, number, typeName } from "../format.js";
+import { number, typeName } from "../format.js";
 import { BODY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
 
@@ -12,8 +13,8 @@ const COLUMNS: Column<TransmissionRow>[] = [
   { title: "Reason, as this tab sees it", width: 320, kind: "wide", cell: (row) => row.transmissionStatus || <span class="quiet">Not tried yet</span> },
   { ...BODY, kind: "wide mono extra", kindWithRequests: "wide mono minor" },
   { title: "Attempts", width: 84, kind: "number minor", cell: (row) => row.attempts },
-  { title: "Next", width: 100, kind: "number minor", cell: (row) => countdown(row.nextAttempt) },
-  { title: "Age", width: 80, kind: "number minor", cell: (row) => age(row.enqueueTime) },
+  { title: "Next", width: 100, kind: "number minor", cell: (row) => <Countdown until={row.nextAttempt} /> },
+  { title: "Age", width: 80, kind: "number minor", cell: (row) => <Age since={row.enqueueTime} /> },
 ];
 
 export function Transmission() {
