@@ -1,9 +1,8 @@
 // An action on many rows. It reads the rows first, so the question has their number and later arrivals are spared.
 import type { VNode } from "preact";
-import { useLayoutEffect, useMemo, useState } from "preact/hooks";
-import type { Action } from "./confirm.js";
-import { useInspection } from "./context.js";
-import { counted, errorText, number } from "./format.js";
+import type { Question } from "./confirm.js";
+import { ActionButton } from "./controls.js";
+import { counted, number } from "./format.js";
 
 export interface Bulk<R> {
   verb: string;
@@ -23,50 +22,33 @@ interface BulkProps<R> {
   /** "all", "selected" or "group". */
   scope: string;
   rows(): AsyncIterable<R> | Iterable<R>;
-  isDisabled?: boolean;
+  /** It is known that the action can change none of the rows. */
+  isIdle?: boolean;
 }
 
-export function BulkButton<R extends object>({ bulk, noun, scope, rows, isDisabled }: BulkProps<R>): VNode | null {
-  const { confirm, say, isReadOnly } = useInspection();
-  const [isCounting, setCounting] = useState(false);
-  const shown = useMemo(() => new AbortController(), []);
-  useLayoutEffect(() => () => shown.abort(), [shown]);
+export function BulkButton<R extends object>({ bulk, noun, scope, rows, isIdle }: BulkProps<R>): VNode {
   const { verb, consequence, isDestructive = false, applies, narrow, run } = bulk;
-  const label = `${verb} ${scope}`;
+  const nothing = `There is nothing to ${verb.toLowerCase()} among these.`;
 
-  async function question(): Promise<Action | undefined> {
+  async function prepare(signal: AbortSignal): Promise<Question | string> {
     const found: R[] = [];
     for await (const row of rows()) {
-      if (shown.signal.aborted) return undefined;
+      signal.throwIfAborted();
       if (applies?.(row) ?? true) found.push({ ...row, body: undefined });
     }
     const targets = (await narrow?.(found)) ?? found;
-    if (targets.length === 0 || shown.signal.aborted) return undefined;
-    const text = `${verb} ${counted(targets.length, noun)}?`;
-    return { label, question: text, consequence, isDestructive, run: () => run(targets) };
+    if (targets.length === 0) return nothing;
+    return { question: `${verb} ${counted(targets.length, noun)}?`, run: () => run(targets) };
   }
 
-  async function ask(): Promise<void> {
-    if (isDisabled || isCounting) return;
-    setCounting(true);
-    say("Counting…");
-    try {
-      const action = await question();
-      say(
-        action === undefined && !shown.signal.aborted ? `There is nothing to ${verb.toLowerCase()} among these.` : "",
-      );
-      if (action !== undefined) confirm(action);
-    } catch (error) {
-      say(errorText(error));
-    }
-    setCounting(false);
-  }
-
-  if (isReadOnly) return null;
   return (
-    <button type="button" aria-haspopup="dialog" aria-disabled={isDisabled || isCounting} onClick={ask}>
-      {label}
-    </button>
+    <ActionButton
+      label={`${verb} ${scope}`}
+      whyNot={isIdle && nothing}
+      consequence={consequence}
+      isDestructive={isDestructive}
+      prepare={prepare}
+    />
   );
 }
 

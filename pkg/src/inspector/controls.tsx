@@ -12,11 +12,23 @@ export function Badge({ tone, children }: { tone: Tone; children: ComponentChild
   return <span class={`badge ${tone}`}>{children}</span>;
 }
 
-/** `aria-disabled` rather than `disabled`, which would drop the focus when a live update sets it. */
-export function ActionButton({ isDisabled = false, ...action }: Action & { isDisabled?: boolean }) {
-  const { confirm, isReadOnly } = useInspection();
+/**
+ * An action that does not apply now keeps its place, because its neighbour would otherwise move under the pointer. `whyNot` then says why.
+ * `aria-disabled` rather than `disabled`, which would drop the focus when a live update sets it.
+ */
+export function ActionButton({ whyNot, ...action }: Action & { whyNot?: string | false | undefined }) {
+  const { confirm, say, isReadOnly } = useInspection();
+  const [isRunning, onRunning] = useState(false);
   if (isReadOnly && !action.changesNothing) return null;
-  return <button aria-haspopup="dialog" aria-disabled={isDisabled} onClick={() => isDisabled || confirm(action)}>{action.label}</button>;
+  const obstacle = isRunning ? `${action.label}: no answer yet. It is offered again once that has come.` : whyNot || undefined;
+  const onClick = () => (obstacle === undefined ? confirm({ ...action, onRunning }) : say(obstacle));
+  return <button aria-haspopup="dialog" aria-disabled={obstacle !== undefined} title={obstacle} onClick={onClick}>{action.label}</button>;
+}
+
+/** Its id lets a quick second click lead further back. */
+export function BackButton() {
+  const { back } = useInspection();
+  return <button id="back" class="link" onClick={back.go}>← {back.view}</button>;
 }
 
 /** One in a grid is left out of the tab order, so the details of its row must have it too. */
@@ -50,7 +62,13 @@ export function useField(name: Choice, label: string, placeholder = label): [val
   return [value, <input key={name} type="search" aria-label={label} placeholder={placeholder} value={value} onInput={(event) => choose(name, event.currentTarget.value)} />];
 }
 
-export const named = (queues: QueueInfo[]): Option<string>[] => queues.map(({ name }) => [name, name]);
+/** A choice among `queues`. One that is dropped stays chosen, because the view's actions would otherwise turn to other messages. */
+export function useQueueSelect(label: string, queues: QueueInfo[], { all, fallback }: { all?: string; fallback?: string }): [queue: string, select: VNode] {
+  const chosen = useInspection().place.queue;
+  const options: Option<string>[] = queues.map(({ name }) => [name, name]);
+  if (chosen && !queues.some(({ name }) => name === chosen)) options.push([chosen, `${chosen} (not found)`]);
+  return useSelect("queue", label, all === undefined ? options : [["", all], ...options], fallback);
+}
 
 /** The queue that a view shows, at first the fullest by `size`. */
 export function useQueueChoice(size: (queue: QueueInfo) => number): [queue: string, select: VNode] {
@@ -61,7 +79,7 @@ export function useQueueChoice(size: (queue: QueueInfo) => number): [queue: stri
     if (!place.queue && fullest !== undefined) choose("queue", fullest);
   }, []);
   // "error" is the one queue that can't be dropped.
-  return useSelect("queue", "Queue", named(queues), place.queue ? "error" : fullest ?? "error");
+  return useQueueSelect("Queue", queues, { fallback: fullest ?? "error" });
 }
 
 export function useOrder(initial: "oldest" | "newest" = "oldest"): [isReversed: boolean, select: VNode] {

@@ -28,7 +28,7 @@ interface DetailsProps<R extends object> {
 
 export function Details<R extends object>({ noun, entry, listing, isGone, onClose, onFocusLost, actions, children }: DetailsProps<R>) {
   const { whole, note } = useWhole(entry, listing);
-  // A button also disappears when the row changes to a state that it does not apply to.
+  // A link also disappears when the row changes to a state that it does not apply to.
   const buttons = useFocusFallback(onFocusLost);
   const root = buttons.current?.getRootNode() as ShadowRoot | undefined;
   // The buttons stay while a dialog is open, because it hands the focus back to one of them.

@@ -13,6 +13,8 @@ interface EditProps {
   messageTypeName: string;
   /** The row with its body. Undefined until that has been read. */
   whole: { body?: unknown } | undefined;
+  /** Why it can't be retried at all. */
+  whyNot: string | undefined;
 }
 
 /** What a user has typed as JSON. `noun` names it in an error. */
@@ -33,13 +35,16 @@ export function parsed(text: string, noun: string): unknown {
   return body;
 }
 
-export function EditButton({ queue, messageId, messageTypeName, whole }: EditProps): VNode | null {
-  const { broker, isReadOnly } = useInspection();
-  if (isReadOnly || isSystemType(messageTypeName) || whole?.body === undefined) return null;
+function whyNotEditable(messageTypeName: string, whole: EditProps["whole"]): string | undefined {
+  if (isSystemType(messageTypeName)) return "The body of a timer, an end or an Error can’t be changed.";
+  if (whole === undefined) return "Its body has not been read.";
+  if (whole.body === undefined) return "It has no body.";
   const damage = jsonProblem(whole.body, "body", true);
-  if (damage !== undefined)
-    return <span class="note">{`Not editable as JSON: ${damage.path} ${damage.problem}.`}</span>;
+  return damage && `Not editable as JSON: ${damage.path} ${damage.problem}.`;
+}
 
+export function EditButton({ queue, messageId, messageTypeName, whole, whyNot }: EditProps): VNode {
+  const { broker } = useInspection();
   async function run(form: FormData): Promise<string> {
     const isRetried = await broker.retryWith(queue, messageId, parsed(String(form.get("body")), "body"));
     return isRetried ? "The message is ready again, with its new body." : "Nothing changed: it is no longer failed.";
@@ -47,12 +52,19 @@ export function EditButton({ queue, messageId, messageTypeName, whole }: EditPro
   const Fields = (): VNode => (
     <label>
       Body, as JSON
-      <textarea autofocus name="body" rows={12} spellcheck={false} defaultValue={JSON.stringify(whole.body, null, 2)} />
+      <textarea
+        autofocus
+        name="body"
+        rows={12}
+        spellcheck={false}
+        defaultValue={JSON.stringify(whole?.body, null, 2)}
+      />
     </label>
   );
   return (
     <ActionButton
       label="Edit and retry"
+      whyNot={whyNot ?? whyNotEditable(messageTypeName, whole)}
       question="Retry this message with another body?"
       consequence="The new body replaces the stored one, and gets a new idempotency key. A copy that its sender retains keeps the old body, so a timeline may show that later."
       fields={<Fields />}

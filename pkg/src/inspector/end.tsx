@@ -4,12 +4,15 @@ import { useState } from "preact/hooks";
 import type { ConversationEndpoint, EndOptions } from "../broker/index.js";
 import { useInspection } from "./context.js";
 import { ActionButton } from "./controls.js";
-import { type Conversation, isOver } from "./conversations.js";
+import { type Conversation, isOver, servicesOf } from "./conversations.js";
 import { clipped, counted, number, quoted } from "./format.js";
 
 export function EndButtons({ conversation }: { conversation: Conversation }): VNode {
   const { broker } = useInspection();
-  const open = conversation.sides.map(({ endpoint }) => endpoint).filter((endpoint) => !isOver(endpoint));
+  const { handles, sides, isLane } = conversation;
+  const parties = servicesOf(conversation).map((service, index) => ({ service, handle: handles[index] as string }));
+  const isOpen = (handle: string): boolean =>
+    sides.some(({ endpoint }) => endpoint.conversationHandle === handle && !isOver(endpoint));
   async function end(handle: string, form: FormData): Promise<string> {
     const ref = handle as ConversationEndpoint["conversationHandle"];
     const { discarded, archived } = await broker.endConversation(ref, endOptions(form));
@@ -17,15 +20,16 @@ export function EndButtons({ conversation }: { conversation: Conversation }): VN
   }
   return (
     <>
-      {open.map(({ conversationHandle, service }) => (
+      {parties.slice(isLane ? 1 : 0).map(({ handle, service }) => (
         <ActionButton
-          key={conversationHandle}
-          label={conversation.isLane ? "End lane" : `End side of ${clipped(service, 24)}`}
+          key={handle}
+          whyNot={!isOpen(handle) && "That side is not open in this broker."}
+          label={isLane ? "End lane" : `End side of ${clipped(service, 24)}`}
           question={`End the ${quoted(service)} side of this conversation?`}
           isDestructive
           fields={<EndFields />}
           consequence="This side’s timers and retained messages are deleted. Its unread and delayed messages go to the archive, but those from enqueue() stay. Cleanup deletes them all."
-          run={(form) => end(conversationHandle, form)}
+          run={(form) => end(handle, form)}
         />
       ))}
     </>

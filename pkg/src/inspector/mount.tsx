@@ -1,5 +1,5 @@
 // Gets from the element's `broker` or `db` to an open broker, or to the reason why there is none.
-import { render } from "preact";
+import { type ComponentChildren, render } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import plotStyles from "uplot/dist/uPlot.min.css";
 import { safely } from "../shared/errors.js";
@@ -7,6 +7,7 @@ import type { Broker } from "../broker/index.js";
 import { App, type Settings } from "./app.js";
 import { openExisting } from "./databases.js";
 import { errorText } from "./format.js";
+import { repeatGuard } from "./repeats.js";
 import { HOOKS } from "../shared/symbols.js";
 import { hooksOf } from "../broker/add-on.js";
 import styles from "./styles.css";
@@ -18,14 +19,11 @@ export function mount(root: ShadowRoot, broker: Broker | undefined, db: string |
     sheet.replaceSync(plotStyles + styles);
     root.adoptedStyleSheets = [sheet];
   }
-  render(<div class="frame" lang="en" dir="ltr" onClickCapture={ignoreRepeat}><Content broker={broker} db={db} settings={settings} /></div>, root);
+  render(<Frame><Content broker={broker} db={db} settings={settings} /></Frame>, root);
 }
 
-/** The second click of a double click may land on what the first has put there: another row, or a button that confirms. */
-function ignoreRepeat(event: MouseEvent): void {
-  if (event.detail < 2) return;
-  event.preventDefault();
-  event.stopPropagation();
+function Frame({ children }: { children: ComponentChildren }) {
+  return <div class="frame" lang="en" dir="ltr" {...useMemo(repeatGuard, [])}>{children}</div>;
 }
 
 export function unmount(root: ShadowRoot): void {

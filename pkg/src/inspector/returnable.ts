@@ -22,15 +22,18 @@ export async function returnable<R extends Returning>(hook: BrokerHooks, rows: R
   return rows.filter(({ conversationHandle }) => conversationHandle === null || open.has(conversationHandle));
 }
 
-/** False until it is known. */
-export function useCanReturn(row: Returning): boolean {
+/** Why a retry can't bring the row back. Undefined if it can. */
+export function useWhyNoReturn(row: Returning): string | undefined {
   const { monitor, readAt, say } = useInspection();
-  const [canReturn, setCanReturn] = useState(false);
+  const [canReturn, setCanReturn] = useState<boolean>();
   useLayoutEffect(() => {
     returnable(monitor.hook, [row]).then(
       (rows) => setCanReturn(rows.length > 0),
       (error) => say(errorText(error)),
     );
   }, [row.conversationHandle, readAt]);
-  return row.conversationHandle === null || canReturn;
+  if (row.conversationHandle === null || canReturn) return undefined;
+  return canReturn === undefined
+    ? "Its conversation has not been read yet."
+    : "Its side of the conversation has ended.";
 }

@@ -19,7 +19,7 @@ export const toneOf = ({ state, retryAt }: Pick<Run, "state" | "retryAt">): Tone
   retryAt === null ? RUN_STATES[state][1] : "warn";
 
 /** The most urgent first. The broker lists these without reading the ended runs. */
-const UNENDED: RunState[] = ["stuck", "compensating", "running"];
+export const UNENDED: RunState[] = ["stuck", "compensating", "running"];
 
 /** What a run does next, or does now. */
 export interface Call {

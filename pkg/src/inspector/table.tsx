@@ -45,11 +45,13 @@ interface TableProps<R> {
   about?: About;
   rowHeight?: number;
   minWidth?: number;
-  /** Filters and buttons for the toolbar. */
+  /** Actions for the toolbar. They come last, so that they take no other control's place when they appear. */
+  buttons?: ComponentChildren;
+  /** Filters for the toolbar. */
   children?: ComponentChildren;
 }
 
-export function Table<R extends object>({ noun, source, columns, empty, actions, bulk = [], onOpen, searched = BODIES, notes, aside, about, rowHeight = ROW_HEIGHT, minWidth = 0, children }: TableProps<R>) {
+export function Table<R extends object>({ noun, source, columns, empty, actions, bulk = [], onOpen, searched = BODIES, notes, aside, about, rowHeight = ROW_HEIGHT, minWidth = 0, buttons, children }: TableProps<R>) {
   const { place } = useInspection();
   const [typed, searchField] = useField("search", `Search ${noun}s`, "Search");
   const search = typed.trim();
@@ -65,7 +67,7 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
   const entry = listing.entryOf(chosen?.key) ?? chosen;
 
   const checks = useChecks(listing);
-  const isChecked = checks.keys.size > 0;
+  const isChecked = checks.isInUse;
   async function* chosenRows() {
     for await (const row of listing.all()) if (!isChecked || checks.keys.has(source.key(row))) yield row;
   }
@@ -94,11 +96,13 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
       <div ref={toolbar} class="toolbar">
         {searchField}
         {children}
-        {bulk.map((each) => (
-          <BulkButton key={each.verb} bulk={each} noun={noun} scope={isChecked ? "selected" : "all"} rows={chosenRows} isDisabled={isIdle(each)} />
-        ))}
         <DownloadButton noun={noun} which={isChecked ? "selected" : "listed"} rows={chosenRows} about={about} />
+        {bulk.map((each) => (
+          <BulkButton key={each.verb} bulk={each} noun={noun} scope={isChecked ? "selected" : "all"} rows={chosenRows} isIdle={isIdle(each)} />
+        ))}
+        {buttons}
         <span class="checked" aria-live="polite">{isChecked && `${number(checks.keys.size)} selected`}</span>
+        {isChecked && <button class="link" onClick={checks.clear}>Clear selection</button>}
         <span class="total">{totalText(listing, noun)}</span>
       </div>
       {notes && <div class="notes">{notes}</div>}
@@ -121,7 +125,7 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
   );
 }
 
-/** The keys of the selected rows that are still listed. */
+/** `keys` are those of the selected rows that are still listed. Only the user ends a selection, because the actions then turn to all rows. */
 function useChecks<R extends object>(listing: Listing<R>) {
   const redraw = useRedraw();
   const keys = useMemo(() => new Set<string>(), [listing]);
@@ -129,7 +133,11 @@ function useChecks<R extends object>(listing: Listing<R>) {
     if (!keys.delete(key)) keys.add(key);
     redraw();
   };
-  return { keys: new Set([...keys].filter((key) => listing.indexOf(key) !== undefined)), toggle };
+  const clear = () => {
+    keys.clear();
+    redraw();
+  };
+  return { keys: new Set([...keys].filter((key) => listing.indexOf(key) !== undefined)), isInUse: keys.size > 0, toggle, clear };
 }
 
 function totalText({ total, entries, error }: Pick<Listing<object>, "total" | "entries" | "error">, noun: string): string {

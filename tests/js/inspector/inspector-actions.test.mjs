@@ -1,6 +1,6 @@
 /** The inspector's actions on several rows, its edits, copies and downloads, and its read-only mode. */
 import assert from "node:assert/strict";
-import { inspect, inspectorTests, openShop, VIEWS } from "../support/inspector.mjs";
+import { inspect, inspectorTests, OFFERED, openShop, VIEWS } from "../support/inspector.mjs";
 import { until } from "../support/on-page.mjs";
 
 const { onPage } = inspectorTests();
@@ -82,7 +82,7 @@ onShop(
     }
     await ui.says(".checked", /^2 selected$/);
     await ui.act("Discard selected", /^Discarded 2 messages\.$/);
-    await ui.says(".checked", /^$/);
+    await ui.says(".checked", /^0 selected$/);
 
     await ui.set("[aria-label=Queue]", "");
     await ui.set("[aria-label=Grouping]", "cause");
@@ -140,8 +140,9 @@ onShop(
     const edited = () => page.evaluate(() => globalThis.root.querySelector("textarea").value);
     await ui.view("Pending");
     await ui.select("dated");
-    await ui.says(".details .note", /body\.when is a Date/);
-    assert.equal(await ui.text(".details [aria-haspopup]"), "Retry now|Cancel message");
+    await ui.click(".details button", "Edit and retry");
+    await ui.says("[role=status]", /body\.when is a Date/);
+    assert.equal(await ui.text(`.details ${OFFERED}`), "Retry now|Cancel message");
     await ui.select("long");
     await ui.ask("Edit and retry");
     const text = await edited();
@@ -263,7 +264,7 @@ onShop(
     await page.evaluate(() => {
       globalThis.root.host.readOnly = false;
     });
-    await ui.says("[aria-haspopup]", /^End side/);
+    await ui.says("[aria-haspopup]", /End side/);
     assert.equal(await ui.text("dialog"), "");
   },
 );
@@ -290,7 +291,7 @@ onShop(
   async (ui, page) => {
     await ui.view("Errors");
     await ui.set("[type=search]", "stranded");
-    await ui.click("[aria-haspopup]", "Retry all");
+    await ui.click(OFFERED, "Retry all");
     await ui.says("[role=status]", /nothing to retry/);
     await ui.view("Pending");
     for (const [body, buttons] of [
@@ -301,11 +302,11 @@ onShop(
     ]) {
       await ui.select(body);
       await ui.says(".body", new RegExp(body));
-      await ui.says(".details [aria-haspopup]", buttons);
+      await ui.says(`.details ${OFFERED}`, buttons);
     }
-    await ui.says("[aria-disabled=true]", /^Cancel all$/);
+    await ui.says(".toolbar [aria-disabled=true]", /^Cancel all$/);
     await page.evaluate(() => globalThis.broker.enqueue("kitchen", "enqueued"));
-    await ui.says("[aria-disabled=true]", /^$/);
+    await ui.says(".toolbar [aria-disabled=true]", /^$/);
     await ui.act("Cancel all", /^Nothing was cancelled/, async () => {
       await ui.says("dialog h2", /^Cancel 1 /);
       await page.evaluate(() => globalThis.broker.cancel("kitchen", {}));
@@ -316,7 +317,7 @@ onShop(
 );
 
 onShop(
-  "the second click of a double click does nothing, whatever it lands on",
+  "the second click of a double click counts on the same control, and does nothing on another",
   () => globalThis.shop.fail(globalThis.broker, ["ada", "bob"]),
   async (ui, page) => {
     const clickAgain = (selector) =>
@@ -327,11 +328,43 @@ onShop(
     await ui.view("Errors");
     await ui.ask("Discard all");
     await clickAgain("dialog .primary");
-    assert.equal(await ui.text("dialog .primary"), "Discard all");
     await ui.click("dialog button", "Back");
     await clickAgain("[aria-label='Select row 1']");
     assert.equal(await ui.text(".checked"), "");
+    await ui.click("[aria-label='Select row 1']");
+    await ui.says(".checked", /1/);
+    await clickAgain("[aria-label='Select row 1']");
+    await ui.says(".checked", /^$/);
     assert.deepEqual(await bodies(page, "emails"), ["ada", "bob"]);
+  },
+);
+
+onShop(
+  "an action without an answer says so, and runs once however often it is pressed",
+  () => {
+    globalThis.answers = [];
+    navigator.storage.persisted = async () => false;
+    navigator.storage.persist = () => new Promise((resolve) => globalThis.answers.push(resolve));
+  },
+  async (ui, page) => {
+    await ui.ask("Request persistence");
+    for (const key of ["Tab", "Enter", "Enter"]) await page.keyboard.press(key);
+    await ui.says("dialog .note", /./);
+    await page.keyboard.press("Escape");
+    await ui.says("dialog", /^$/);
+    assert.match(await ui.text("[role=status]"), /Request persistence/);
+    await page.keyboard.press("Enter");
+    assert.equal(await ui.text("dialog"), "");
+    assert.equal(await page.evaluate(() => globalThis.answers.length), 1);
+    await page.evaluate(() => globalThis.answers[0](false));
+    await ui.says(OFFERED, /Request persistence/);
+
+    // A key that is held down repeats.
+    await page.keyboard.down("Enter");
+    await ui.says("dialog h2", /./);
+    await page.keyboard.down("Enter");
+    await page.keyboard.up("Enter");
+    assert.notEqual(await ui.text("dialog"), "");
   },
 );
 

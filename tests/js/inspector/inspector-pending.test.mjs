@@ -1,6 +1,6 @@
 /** The inspector's views of pending messages and outcomes, on a broker that an application runs in another tab. */
 import assert from "node:assert/strict";
-import { inspect, inspectorTests, openShop } from "../support/inspector.mjs";
+import { inspect, inspectorTests, OFFERED, openShop } from "../support/inspector.mjs";
 import { until } from "../support/on-page.mjs";
 
 const { onPage } = inspectorTests();
@@ -36,7 +36,7 @@ onNotes("messages in every state are listed, found by key and kept up to date", 
       'note-1|Failed|1|409 Conflict|"refused"',
       'note-2|On hold|1|403 Forbidden|"held"',
       'note-3|Retrying|1|503 Service Unavailable|"unlucky"',
-      `note-2|Blocked|0|Waits for ${held.slice(0, 2)}…${held.slice(-6)}|"behind"`,
+      `note-2|Blocked|0|Waits for …${held.slice(-8)}|"behind"`,
       '–|Ready|0|–|"keyless"',
       'note-10|Delayed|0|–|"later"',
     ],
@@ -56,7 +56,55 @@ onNotes("messages in every state are listed, found by key and kept up to date", 
   await app.evaluate(() => globalThis.broker.discardFailed({ key: "note-1" }));
   await ui.hasRows(["State"], ["Delayed"]);
   await ui.set(KEY, "<img src=x>");
-  await ui.says(".empty", /^“jobs” has no pending messages with the key “<img src=x>”\.$/);
+  await ui.says(".empty", /“<img src=x>”.*“jobs”/);
+});
+
+onNotes("a search finds the rows that show its words, and Cancel all takes only those", async (ui, app) => {
+  for (const [view, search, found] of [
+    ["Messages", "Blocked", ['"behind"']],
+    ["Messages", "on hold", ['"held"']],
+    ["Errors", "on hold", ['"held"']],
+    ["Pending", "Ready", ['"keyless"']],
+    ["Pending", "Failed", ['"refused"']],
+    ["Pending", "Blocked", ['"behind"']],
+  ]) {
+    await ui.view(view);
+    await ui.set("[placeholder=Search]", search);
+    await ui.hasRows(["Body"], found);
+  }
+  await ui.act("Cancel all", /1/);
+  assert.deepEqual(await states(app), [
+    "note-1 failed",
+    "note-10 delayed",
+    "note-2 failed",
+    "note-3 retrying",
+    "null ready",
+  ]);
+});
+
+onNotes("no action takes the place of another when a row, a selection or a queue changes", async (ui, app) => {
+  await ui.click("[aria-label='Select row 3']");
+  await ui.select("held");
+  await ui.says(`.details ${OFFERED}`, /^Retry now\|Edit and retry\|Cancel message$/);
+  const places = await ui.places();
+  await app.evaluate(() => globalThis.broker.cancel("jobs", { key: "note-3" }));
+  await app.evaluate(() => globalThis.broker.retryNow("jobs", { key: "note-2" }));
+  await ui.says(OFFERED, /^Download\|Cancel message$/);
+  assert.deepEqual(await ui.places(), places);
+  await ui.click("button", "Clear selection");
+  await ui.says(OFFERED, /Cancel all/);
+
+  await app.evaluate(() => globalThis.broker.define({ queues: { spare: {} } }));
+  await ui.view("Errors");
+  await ui.says("[aria-label=Queue]", /spare/);
+  await ui.set("[aria-label=Queue]", "spare");
+  await app.evaluate(async () => {
+    await globalThis.broker.dropQueue("spare");
+    await globalThis.shop.fail(globalThis.broker, ["of another queue"]);
+  });
+  await ui.says("#tab-Errors", /2$/);
+  await ui.says(".total", /^0 /);
+  assert.equal(await ui.text(OFFERED), "Download");
 });
 
 onNotes("a message on hold counts as failed and not as ready, until it is retried", async (ui, app) => {
@@ -110,21 +158,21 @@ onNotes("the failed messages show keys, and a queue leads to its pending message
   await ui.view("Queues");
   await ui.select("emails");
   await ui.click("button", "Show pending");
-  await ui.says(".empty", /^“emails” has no pending messages\.$/);
+  await ui.says(".empty", /“emails”/);
 });
 
-onNotes("Retry now is offered for retrying and failed messages only", async (ui, app, page) => {
+onNotes("Retry now is offered for retrying and failed messages only", async (ui, app) => {
   for (const body of ["behind", "later"]) {
     await ui.select(body);
     await ui.says(".body", new RegExp(body));
-    assert.equal(await ui.text(".details [aria-haspopup]"), "Cancel message");
+    assert.equal(await ui.text(`.details ${OFFERED}`), "Cancel message");
   }
   for (const body of ["refused", "held"]) {
     await ui.select(body);
     await ui.says(".body", new RegExp(body));
     await ui.act("Retry now", /^The message is ready again\.$/);
-    await ui.says(".details [aria-haspopup]", /^Cancel message$/);
-    await until(page, () => globalThis.root.activeElement?.role === "grid");
+    await ui.says(`.details ${OFFERED}`, /^Cancel message$/);
+    assert.equal(await ui.focused(), "Retry now");
   }
   assert.deepEqual(await states(app), [
     "note-1 ready",
@@ -137,9 +185,9 @@ onNotes("Retry now is offered for retrying and failed messages only", async (ui,
   await ui.select("unlucky");
   await ui.act("Retry now", /^The message was already ready\.$/, async () => {
     await app.evaluate(() => globalThis.broker.retryNow("jobs"));
-    await ui.says(".details [aria-haspopup]", /^Cancel message$/);
+    await ui.says(`.details ${OFFERED}`, /^Cancel message$/);
   });
-  assert.equal(await ui.focused(), "pending messages");
+  assert.equal(await ui.focused(), "Retry now");
 });
 
 onNotes("Cancel removes the selected message and no other of its key", async (ui, app) => {
@@ -299,7 +347,10 @@ onPage("a row's body and actions are found by its key and id", async (page) => {
 });
 
 onRelated("a blocked message leads to what it waits for, in its own queue and in another", async (ui) => {
-  await ui.says("[role=rowgroup] > * > :nth-child(5)", /^Waits for \w\w…\w+\|Waits for “photo-1”\|DependencyCancelled/);
+  await ui.says(
+    "[role=rowgroup] > * > :nth-child(5)",
+    /^Waits for “<b>visit-2”\|Waits for “photo-1”\|DependencyCancelled/,
+  );
   await ui.select("caption");
   for (const [blocker, body] of [
     ["photo-1|Blocked", /roof/],

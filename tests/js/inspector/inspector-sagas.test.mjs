@@ -1,6 +1,7 @@
 /** The inspector's view of sagas: the list, a run's timeline, and repairs. */
 import assert from "node:assert/strict";
-import { inspect, inspectorTests, openShop, workOnTrips } from "../support/inspector.mjs";
+import { resize } from "../support/browsers.mjs";
+import { inspect, inspectorTests, OFFERED, openShop, workOnTrips } from "../support/inspector.mjs";
 import { MARKUP, shows } from "../support/on-page.mjs";
 
 const { onPage } = inspectorTests();
@@ -13,7 +14,7 @@ const start = (page, runs) =>
   }, Object.entries(runs));
 const draws = (ui, expected) => shows(async () => (await ui.text(".label")).split("|"), expected);
 const offers = (ui, within, expected) =>
-  shows(async () => (await ui.text(`${within} [aria-haspopup]`)).split("|").filter(Boolean), expected);
+  shows(async () => (await ui.text(`${within} ${OFFERED}`)).split("|").filter(Boolean), expected);
 
 async function openRun(ui, id) {
   await ui.view("Sagas");
@@ -38,7 +39,7 @@ onPage("runs are listed by urgency, drawn, and repaired while another tab works 
   await openRun(ui, "refund");
   const forward = ["Started", "flight: Done", "hotel: Done", "car: Done", "payment: Refused"];
   await draws(ui, [...forward, "Undo car: Stuck", "Undo hotel: Not undone", "Undo flight: Not undone"]);
-  await offers(ui, ".toolbar", ["Retry", "Abandon", "Download"]);
+  await offers(ui, ".toolbar", ["Download", "Retry", "Abandon"]);
   await ui.select("car: Done");
   await ui.says(".body", /car-1/);
   await app.evaluate(() => Object.assign(globalThis.suppliers, { isRepaired: true }));
@@ -47,18 +48,96 @@ onPage("runs are listed by urgency, drawn, and repaired while another tab works 
   await offers(ui, ".toolbar", ["Download"]);
 
   await openRun(ui, "slow");
-  await offers(ui, ".toolbar", ["Cancel run", "Abandon", "Download"]);
+  await offers(ui, ".toolbar", ["Download", "Cancel run", "Abandon"]);
   await ui.act("Cancel run", /slow/);
   const cancelled = ["Started", "flight: Done", "Cancelled"];
   const unreached = ["car: Not reached", "payment: Not reached"];
   await draws(ui, [...cancelled, "hotel: Under way", ...unreached, "Undo flight: Not undone"]);
   await app.evaluate(() => globalThis.suppliers.answer());
-  await draws(ui, [...cancelled, "hotel: Done", ...unreached, "Undo hotel: No undo", "Undo flight: Undone", "Ended"]);
+  await draws(ui, [
+    ...cancelled,
+    "hotel: Done",
+    "car: Not done",
+    unreached[1],
+    "Undo hotel: No undo",
+    "Undo flight: Undone",
+    "Ended",
+  ]);
 
   await openRun(ui, "offline");
-  await offers(ui, ".toolbar", ["Retry", "Cancel run", "Abandon", "Download"]);
+  await offers(ui, ".toolbar", ["Download", "Retry", "Cancel run", "Abandon"]);
   await ui.act("Abandon", /offline/);
-  await draws(ui, ["Started", "flight: Done", "hotel: Done", "car: No outcome", "payment: Not reached", "Abandoned"]);
+  await draws(ui, [
+    "Started",
+    "flight: Done",
+    "hotel: Done",
+    "car: Outcome unknown",
+    "payment: Not reached",
+    "Abandoned",
+  ]);
+});
+
+onPage(
+  "an undo that is abandoned before its answer has an unknown outcome, and no button moves meanwhile",
+  async (page) => {
+    await openShop(page);
+    await workOnTrips(page);
+    await start(page, { slow: { hotel: "hang", payment: "refuse", "undo car": "hang" } });
+    const ui = await inspect(page);
+    await resize(page, 360, 700);
+    await openRun(ui, "slow");
+    await ui.says(".label", /hotel: Under way/);
+    const places = await ui.places();
+    await page.evaluate(() => globalThis.suppliers.answer());
+    await ui.says(".label", /Undo car: Under way/);
+    assert.deepEqual(await ui.places(), places);
+    await ui.act("Abandon", /slow/);
+    await ui.says(".label", /Undo car: Outcome unknown\|Undo hotel: Not undone\|Undo flight: Not undone\|Abandoned$/);
+    assert.deepEqual(await ui.places(), places);
+  },
+);
+
+onPage("an id is whole if it fits, and else shows its last 8 characters, by which it is found", async (page) => {
+  const ids = ["trip-2027-01-10-00001234", "trip-2027-01-10-00005678", "trip-to-rome"];
+  await openShop(page);
+  await workOnTrips(page);
+  await start(page, Object.fromEntries(ids.map((id) => [id, STUCK])));
+  const ui = await inspect(page);
+  // The characters that are on top at their own place.
+  const visibleIds = () =>
+    page.evaluate(() =>
+      [...globalThis.root.querySelectorAll("[role=gridcell]:first-child")]
+        .map((cell) => {
+          const texts = document.createTreeWalker(cell, NodeFilter.SHOW_TEXT);
+          const range = new Range();
+          let seen =
+            Number.parseFloat(getComputedStyle(cell.querySelector(".id") ?? cell, "::before").width) > 0 ? "…" : "";
+          for (let text = texts.nextNode(); text; text = texts.nextNode()) {
+            for (const [index, character] of [...text.data].entries()) {
+              range.setStart(text, index);
+              range.setEnd(text, index + 1);
+              const { x, y, width, height } = range.getBoundingClientRect();
+              if (globalThis.root.elementFromPoint(x + width / 2, y + height / 2) === text.parentElement)
+                seen += character;
+            }
+          }
+          return seen;
+        })
+        .sort(),
+    );
+  await resize(page, 1800, 700);
+  await ui.view("Sagas");
+  await shows(visibleIds, ids);
+  await resize(page, 360, 700);
+  await shows(visibleIds, ["trip-to-rome", "…00001234", "…00005678"]);
+  for (const [search, id] of [
+    ["…00001234", ids[0]],
+    ["00005678", ids[1]],
+    [ids[0], ids[0]],
+  ]) {
+    await ui.set("[placeholder=Search]", search);
+    await ui.hasRows(["Run"], [id]);
+  }
 });
 
 onPage("a run says what it waits for", async (page) => {
@@ -77,13 +156,13 @@ onPage("a run says what it waits for", async (page) => {
   await workOnTrips(page, ["flight"]);
   await page.evaluate(() => globalThis.broker.alterQueue("trip", { activation: "on" }));
   await ui.says(".wait", /release/);
-  await offers(ui, ".toolbar", ["Retry", "Cancel run", "Abandon", "Download"]);
+  await offers(ui, ".toolbar", ["Download", "Retry", "Cancel run", "Abandon"]);
   await page.evaluate(() => globalThis.trips.stop());
   await workOnTrips(page);
   await ui.says(".wait", /“hotel”.*\d\d:\d\d:\d\d.*Sold out/);
   await openRun(ui, "late");
-  const unreached = ["flight", "hotel", "car", "payment"].map((step) => `${step}: Not reached`);
-  await draws(ui, ["Started", "Deadline passed", ...unreached, "Ended"]);
+  const unreached = ["hotel", "car", "payment"].map((step) => `${step}: Not reached`);
+  await draws(ui, ["Started", "Deadline passed", "flight: Not done", ...unreached, "Ended"]);
 });
 
 onPage("a run that waits gets its signal, with a value or without, unless it has moved on", async (page) => {
@@ -126,7 +205,7 @@ onPage("a timeout, a pivot and a failing onEnd are drawn, and no cancel is offer
   await openRun(ui, "expired");
   const expired = ["Started", "flight: Done", "hurry: Timed out", "hurry: Expired", "Undo flight: Undone"];
   await draws(ui, [...expired, "End: Stuck"]);
-  await offers(ui, ".toolbar", ["Retry", "Abandon", "Download"]);
+  await offers(ui, ".toolbar", ["Download", "Retry", "Abandon"]);
 
   await page.evaluate(() => globalThis.trips.stop());
   await workOnTrips(page, ["charge", "hurry", "confirm"]);
@@ -134,7 +213,7 @@ onPage("a timeout, a pivot and a failing onEnd are drawn, and no cancel is offer
   await openRun(ui, "charged");
   const charged = ["Started", "charge: Done", "hurry: Timed out"];
   await draws(ui, [...charged, "hurry: Stuck", "confirm: Not reached"]);
-  await offers(ui, ".toolbar", ["Retry", "Abandon", "Download"]);
+  await offers(ui, ".toolbar", ["Download", "Retry", "Abandon"]);
   await page.evaluate(() => globalThis.trips.signal("charged", "confirm"));
   await ui.act("Retry", /charged/);
   await draws(ui, [...charged, "confirm: Signalled", "hurry: Timed out", "hurry: Stuck", "confirm: Not reached"]);
@@ -168,9 +247,9 @@ onPage("other views lead to a run instead of changing it, and texts stay texts",
     await ui.view(view);
     await ui.set("[aria-label=Queue]", "trip");
     await ui.select();
-    await offers(ui, "#view", view === "Messages" ? ["Download"] : ["Retry all", "Download"]);
+    await offers(ui, "#view", view === "Messages" ? ["Download"] : ["Download", "Retry all"]);
     await ui.click(".details .link", link);
-    await offers(ui, "#view", ["Retry", "Abandon", "Download"]);
+    await offers(ui, "#view", ["Download", "Retry", "Abandon"]);
   }
   for (const selector of [".subject h2", ".wait", ".label", ".summary"]) await ui.says(selector, /<img/);
   assert.equal(await page.evaluate(() => globalThis.root.querySelectorAll("img").length), 0);

@@ -1,6 +1,6 @@
 /** The inspector's timelines, on a saga that runs in another tab. */
 import assert from "node:assert/strict";
-import { driver, inspect, inspectorTests, openSaga } from "../support/inspector.mjs";
+import { driver, inspect, inspectorTests, OFFERED, openSaga } from "../support/inspector.mjs";
 import { MARKUP, shows } from "../support/on-page.mjs";
 
 const { onPage, opened } = inspectorTests();
@@ -64,7 +64,7 @@ onPage("three faults of a running saga show their causes, and an edit repairs th
   await ui.says(".states", /booked: \[\s+"Flights",\s+"Hotels"/);
   const hotel = ["Book Trips → Hotels: Sent, retained", "Booked Hotels → Trips: Received, retained"];
   await draws(page, [before[0], hotel[0], before[1], hotel[1], timer]);
-  await ui.says(".subject", /Timer It waits[^|]*“Flights”\.$/);
+  await ui.says(".notes", /Timer It waits[^|]*“Flights”\.$/);
 });
 
 onPage("a refused contract is shown although its dialog ended before the inspector opened", async (app, open) => {
@@ -77,7 +77,7 @@ onPage("a refused contract is shown although its dialog ended before the inspect
   const ui = await inspect(await open(), name);
   await ui.says(".drops", /“Cars” with the contract “Booking”.*does not accept the contract/);
   await ui.click(".drops button");
-  await ui.says(".subject", /Trips → Cars.*Ended by Error.*-8409/);
+  await ui.says(".subject, .notes", /Trips → Cars.*Ended by Error.*-8409/);
 });
 
 onTimeline(
@@ -120,6 +120,25 @@ onTimeline(
       await ui.says(".wait .badge", new RegExp(`^${word}$`));
       if (arrow) await ui.says(".label", new RegExp(`: ${arrow}|${arrow}, `));
     }
+  },
+);
+
+onTimeline(
+  "a delayed message that stays due because its sender's queue is off gives that reason",
+  async () => {
+    const { broker } = globalThis;
+    const dialog = await broker.beginDialog({ from: "Trips", to: "Flights", contract: "Booking" });
+    const id = await dialog.send("Book", 1, { delay: 3_600_000 });
+    await broker.alterQueue("trips", { status: "off" });
+    await broker.delayed.reschedule(id, Date.now());
+    return dialog.handle;
+  },
+  async (ui) => {
+    await ui.says(".wait .badge", /^Queue off$/);
+    await ui.view("Delayed");
+    await ui.hasRows(["Due"], ["Queue off"]);
+    await ui.select();
+    await ui.says(".details [aria-label='Waits for']", /“trips”/);
   },
 );
 
@@ -193,7 +212,7 @@ onTimeline(
     await ui.select();
     await ui.click("button", "Show timeline");
     await draws(page, arrows);
-    await ui.says(".wait .badge, .details [aria-haspopup]", /^Failed\|Discard$/);
+    await ui.says(`.wait .badge, .details ${OFFERED}`, /^Failed\|Discard$/);
   },
 );
 
@@ -220,14 +239,14 @@ onTimeline(
   },
   async (ui, app, page) => {
     await draws(page, ["DEFAULT suppliers → suppliers: Ready"]);
-    assert.equal(await ui.text(".subject .note"), "");
+    assert.equal(await ui.text(".notes .note"), "");
     await app.evaluate(async () => {
       const { broker, dialog } = globalThis;
       const [request] = await broker.receive("suppliers");
       await broker.endConversation(request, { error: { code: 7, description: "No." } });
       await dialog.receive();
     });
-    await ui.says(".subject .note", /gone.*retention is off in “suppliers”/);
+    await ui.says(".notes .note", /gone.*retention is off in “suppliers”/);
     await ui.says("[role=rowgroup]", /Error suppliers.*code: 7/);
     await app.evaluate(async () => {
       const { broker, dialog } = globalThis;
@@ -294,7 +313,7 @@ onTimeline(
   async (ui, app) => {
     const isComplete = async (arrows) => {
       await ui.says(".label b", arrows);
-      assert.equal(await ui.text(".subject .note"), "");
+      assert.equal(await ui.text(".notes .note"), "");
     };
     await isComplete(/^Book\|Booked\|Error\|Ended$/);
     await app.evaluate(async () => {
@@ -322,7 +341,7 @@ onTimeline(
       "Error Trips → Bank: In transmission",
       "Ended Trips: with Bank",
     ]);
-    assert.equal(await ui.text(".subject .note"), "");
+    assert.equal(await ui.text(".notes .note"), "");
     const cause = await ui.text(".cause");
     await ui.view("Overview");
     await ui.says(".dropped td", /^1$/);

@@ -204,7 +204,7 @@ onShop("queues and their messages; an action asks first, and works by keyboard",
   await ui.view("Overview");
   await keys("ArrowRight");
   await ui.hasRows(["Queue", "Status", "Queued", "Failed", "Retained", "Poison"], [
-    "counter|On|0|0|2|0 of 5", "emails|On|0|4|–|0 of 5", "error|On|4|0|–|0 of 5", "jobs|On|0|0|–|0 of 5", "kitchen|On|2|0|1|0 of 5", "receipts|Off: poison|1|0|–|5 of 5",
+    "counter|On|0|0|2|0 of 5", "emails|On|0|4|–|0 of 5", "error|On|4|0|–|0 of 5", "jobs|On|0|0|–|0 of 5", "kitchen|On|2|0|1|0 of 5", "receipts|Off|1|0|–|5 of 5",
   ]);
   await keys("Tab", "Tab", "Tab", "End", "Tab", "Tab", "Tab");
   for (const declining of ["Escape", "Enter"]) {

@@ -5,6 +5,9 @@ import { pageTests, press, shows } from "./on-page.mjs";
 
 export const VIEWS = ["Overview", "Queues", "Messages", "Pending", "Outcomes", "Conversations", "Groups", "Delayed", "Transmission", "Errors", "Archive"];
 
+/** The buttons of the actions that apply now. */
+export const OFFERED = "[aria-haspopup][aria-disabled=false]";
+
 function serveShop({ url }, response) {
   if (!/^\/inspected-(shop|saga|trips)\.mjs$/.test(url)) return false;
   response.writeHead(200, { "Content-Type": "text/javascript" }).end(readFileSync(new URL(`../fixtures${url}`, import.meta.url)));
@@ -98,7 +101,7 @@ export async function driver(page) {
     }, selector, value),
 
     async ask(label) {
-      await ui.click("[aria-haspopup]", label);
+      await ui.click(OFFERED, label);
       await ui.says("dialog[open] h2", /\?$/);
     },
 
@@ -110,6 +113,12 @@ export async function driver(page) {
       await ui.says("dialog", /^$/);
       await ui.says("[role=status]", outcome);
     },
+
+    /** Where each action's button is, as "label x y", from the top of the view. */
+    places: () => page.evaluate(() => [...root.querySelectorAll("[aria-haspopup]")].map((button) => {
+      const { x, y } = button.getBoundingClientRect();
+      return `${button.textContent} ${x} ${y + scrollY + root.querySelector("#view").scrollTop - root.querySelector("#view").offsetTop}`;
+    })),
 
     focused: () => page.evaluate(() => root.activeElement?.ariaLabel ?? root.activeElement?.textContent),
   };

@@ -42,14 +42,16 @@ export function Archive() {
     return count === 0 ? "Nothing was purged: no message was archived before that time." : `Purged ${counted(count, "message")}.`;
   }
 
+  const purgeButton = (
+    <ActionButton label="Purge by time" question="Purge the whole archive up to a time?" isDestructive
+      consequence="Every message archived before this time is deleted, whether or not it matches the search. This can’t be undone."
+      fields={<TimeField label="Archived before (local time)" initial={new Date()} />}
+      run={purge} />
+  );
   return (
-    <Table noun="archived message" source={source} columns={COLUMNS} empty="The archive is empty. It gets the messages that the broker drops, and those kept by archive: true."
+    <Table noun="archived message" source={source} columns={COLUMNS} buttons={purgeButton} empty="The archive is empty. It gets the messages that the broker drops, and those kept by archive: true."
       actions={(row) => <GoButton view="Conversations" timeline={{ conversation: row.conversationId }} selected={row.messageId}>Show timeline</GoButton>}>
       {orderSelect}
-      <ActionButton label="Purge by time" question="Purge the whole archive up to a time?" isDestructive
-        consequence="Every message archived before this time is deleted, whether or not it matches the search. This can’t be undone."
-        fields={<TimeField label="Archived before (local time)" initial={new Date()} />}
-        run={purge} />
     </Table>
   );
 }

@@ -3,13 +3,13 @@ import type { FailedMessage } from "../../broker/index.js";
 import { BulkButton, outcomeOf, type Bulk } from "../bulk.js";
 import { Age } from "../cells.js";
 import { useInspection } from "../context.js";
-import { ActionButton, Badge, GoButton, named, RunLink, useSelect } from "../controls.js";
+import { ActionButton, Badge, GoButton, RunLink, useQueueSelect, useSelect } from "../controls.js";
 import { EditButton } from "../edit.js";
 import { isOnHold, type Failure } from "../failures.js";
 import { counted, errorText, isUuid, number, quoted } from "../format.js";
 import { BODY, KEY, type Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
-import { returnable, useCanReturn } from "../returnable.js";
+import { returnable, useWhyNoReturn } from "../returnable.js";
 import { isSaga } from "../runs.js";
 import { Table, type LiveSource } from "../table.js";
 
@@ -61,12 +61,12 @@ function actionsOf(monitor: Monitor): [retry: Bulk<Target>, discard: Bulk<Target
 
 export function FailedButtons({ row, whole }: { row: Omit<FailedMessage, "body">; whole: { body?: unknown } | undefined }) {
   const [retry, discard] = actionsOf(useInspection().monitor);
-  const canReturn = useCanReturn(row);
+  const whyNot = useWhyNoReturn(row);
   return (
     <>
-      {canReturn && <ActionButton key="retry" label="Retry" question="Retry this message?" consequence={retry.consequence} run={() => retry.run([row])} />}
-      {canReturn && <EditButton key="edit" queue={row.failedQueue} messageId={row.messageId} messageTypeName={row.messageTypeName} whole={whole} />}
-      <ActionButton key="discard" label="Discard" question="Discard this message?" consequence={discard.consequence} isDestructive run={() => discard.run([row])} />
+      <ActionButton label="Retry" whyNot={whyNot} question="Retry this message?" consequence={retry.consequence} run={() => retry.run([row])} />
+      <EditButton whyNot={whyNot} queue={row.failedQueue} messageId={row.messageId} messageTypeName={row.messageTypeName} whole={whole} />
+      <ActionButton label="Discard" question="Discard this message?" consequence={discard.consequence} isDestructive run={() => discard.run([row])} />
     </>
   );
 }
@@ -85,7 +85,7 @@ function SourceLink({ row }: { row: FailedMessage }) {
 
 export function Errors() {
   const { broker, monitor, queues } = useInspection();
-  const [queue, queueSelect] = useSelect("queue", "Queue", [["", "All queues"], ...named(queues)]);
+  const [queue, queueSelect] = useQueueSelect("Queue", queues, { all: "All queues" });
   const [grouping, groupingSelect] = useSelect("grouping", "Grouping", [["", "Each message"], ["cause", "By queue and error"]]);
   // `delayedDelivery.errorQueue` can make any queue an error queue.
   const isAffected: LiveSource<unknown>["isAffected"] = (change) => change.queues.length > 0;
@@ -125,17 +125,13 @@ export function Errors() {
   }
 
   const empty = queue === "" ? "There are no failed messages." : `${quoted(queue)} has no failed messages.`;
-  const filters = (
-    <>
-      {queueSelect}
-      {groupingSelect}
-      {queues.filter(({ onHold }) => onHold > 0).map(({ name, onHold }) => (
-        <GoButton key={name} view="Pending" queue={name} state="failed">{`${counted(onHold, "message")} on hold in “${name}”`}</GoButton>
-      ))}
-    </>
-  );
-  return grouping === "cause" ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} actions={groupActions} searched="the columns except running times" empty={empty}>{filters}</Table> : (
-    <Table<FailedMessage> noun="failed message" source={messages} columns={COLUMNS} bulk={bulkFor(queue)} empty={empty}
+  const filters = <>{queueSelect}{groupingSelect}</>;
+  const holds = queues.filter(({ onHold }) => onHold > 0).map(({ name, onHold }) => (
+    <GoButton key={name} view="Pending" queue={name} state="failed">{`${counted(onHold, "message")} on hold in “${name}”`}</GoButton>
+  ));
+  const notes = holds.length > 0 && <div class="buttons">{holds}</div>;
+  return grouping === "cause" ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} actions={groupActions} searched="the columns except running times" empty={empty} notes={notes}>{filters}</Table> : (
+    <Table<FailedMessage> noun="failed message" source={messages} columns={COLUMNS} bulk={bulkFor(queue)} empty={empty} notes={notes}
       actions={(row, whole) => (isSaga(queues, row.failedQueue)
         ? <RunLink saga={row.failedQueue} id={row.key} />
         : <><FailedButtons row={row} whole={whole} /><SourceLink row={row} /></>)}>

@@ -3,7 +3,7 @@ import { useMemo } from "preact/hooks";
 import { isBrokerError, type Broker, type Outcome, type PendingFilter } from "../../broker/index.js";
 import { Id } from "../cells.js";
 import { useInspection } from "../context.js";
-import { Badge, named, type Tone, useField, useSelect } from "../controls.js";
+import { Badge, type Tone, useField, useQueueSelect } from "../controls.js";
 import { localTime, shortId } from "../format.js";
 import { KEY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
@@ -57,7 +57,7 @@ async function* outcomesOf(
 
 export function Outcomes(): VNode {
   const { broker, queues } = useInspection();
-  const [queue, queueSelect] = useSelect("queue", "Queue", [["", "All queues"], ...named(queues)]);
+  const [queue, queueSelect] = useQueueSelect("Queue", queues, { all: "All queues" });
   const [key, keyField] = useField("exactKey", "Exact key");
   const source = useMemo<LiveSource<Row>>(
     () => ({

@@ -10,7 +10,7 @@ import { EditButton } from "../edit.js";
 import { isSystemType, quotedId, shortId } from "../format.js";
 import { BODY, KEY, type Column } from "../grid.js";
 import { Running } from "../progress.js";
-import { returnable, useCanReturn } from "../returnable.js";
+import { returnable, useWhyNoReturn } from "../returnable.js";
 import { isSaga } from "../runs.js";
 import { EndSeriesButton, seriesText } from "../series.js";
 import { Table, type LiveSource } from "../table.js";
@@ -121,34 +121,40 @@ interface ButtonsProps {
 function PendingButtons({ queue, row, whole }: ButtonsProps): VNode {
   const { broker } = useInspection();
   const { messageId, messageTypeName, conversationHandle: conversation } = row;
-  const canReturn = useCanReturn(row);
+  const whyNoReturn = useWhyNoReturn(row);
   const series = seriesOf(row);
-  const cancelling = series === undefined ? effectOfCancel(row) : undefined;
+  const cancelling = effectOfCancel(row);
   return (
     <>
-      {canReturn && canRetry(row) && (
+      <ActionButton
+        label="Retry now"
+        whyNot={canRetry(row) ? whyNoReturn : "It has not failed, and waits for no retry."}
+        question="Retry this message now?"
+        run={() => retry(broker, queue, row)}
+        consequence={`${effectOfRetry(row)} ${ENDS_BACKOFF}`}
+      />
+      <EditButton
+        whyNot={row.state === "failed" ? whyNoReturn : "Only a failed message can be edited."}
+        queue={queue}
+        messageId={messageId}
+        messageTypeName={messageTypeName}
+        whole={whole}
+      />
+      {series && row.key !== null ? (
+        <EndSeriesButton queue={queue} seriesKey={row.key} />
+      ) : (
         <ActionButton
-          key="retry"
-          label="Retry now"
-          question="Retry this message now?"
-          run={() => retry(broker, queue, row)}
-          consequence={`${effectOfRetry(row)} ${ENDS_BACKOFF}`}
-        />
-      )}
-      {canReturn && row.state === "failed" && (
-        <EditButton key="edit" queue={queue} messageId={messageId} messageTypeName={messageTypeName} whole={whole} />
-      )}
-      {cancelling !== undefined && (
-        <ActionButton
-          key="cancel"
           label="Cancel message"
+          whyNot={
+            cancelling === undefined &&
+            "A message of a dialog can’t be cancelled. Its timeline can end the conversation."
+          }
           question="Cancel this message?"
           isDestructive
           run={() => cancel(broker, queue, row)}
-          consequence={cancelling}
+          consequence={cancelling ?? ""}
         />
       )}
-      {series && row.key !== null && <EndSeriesButton key="end" queue={queue} seriesKey={row.key} />}
       {series && <span class="note">{series}</span>}
       {conversation !== null && (
         <GoButton key="timeline" view="Conversations" timeline={{ conversation }} selected={messageId}>

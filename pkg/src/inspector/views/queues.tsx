@@ -53,24 +53,23 @@ export function Queues() {
     const alter = (options: QueueOptions, outcome: string) => () => broker.alterQueue(name, options).then(() => outcome);
     return (
       <>
-        {isSaga ? <GoButton view="Sagas" queue={name}>Show runs</GoButton> : isReceiveEnabled ? (
-          <ActionButton label="Switch off" question={`Switch “${name}” off?`} run={alter({ status: "off" }, `Switched “${name}” off.`)}
-            consequence="No tab can receive from it. New messages wait in the transmission queue." />
-        ) : (
-          <ActionButton label="Switch on" question={`Switch “${name}” on?`} run={alter({ status: "on" }, `Switched “${name}” on.`)}
-            consequence="Waiting messages come in, and the poison counter restarts. A message that still fails will switch it off again." />
+        {!isSaga && (
+          <>
+            <ActionButton label="Switch on" question={`Switch “${name}” on?`} run={alter({ status: "on" }, `Switched “${name}” on.`)} whyNot={isReceiveEnabled && `“${name}” is on.`}
+              consequence="Waiting messages come in, and the poison counter restarts. A message that still fails will switch it off again." />
+            <ActionButton label="Switch off" question={`Switch “${name}” off?`} run={alter({ status: "off" }, `Switched “${name}” off.`)} whyNot={!isReceiveEnabled && `“${name}” is off.`}
+              consequence="No tab can receive from it. New messages wait in the transmission queue." />
+          </>
         )}
-        {isActivationEnabled ? (
-          <ActionButton label="Pause activation" question={`Pause activation of “${name}”?`} run={alter({ activation: "off" }, `Paused “${name}”.`)}
-            consequence="Running handlers finish, and no tab starts new ones. Messages still come in." />
-        ) : (
-          <ActionButton label="Resume activation" question={`Resume activation of “${name}”?`} run={alter({ activation: "on" }, `Resumed “${name}”.`)}
-            consequence="Handlers start again in every tab that has activated the queue." />
-        )}
-        {failed > 0 && <GoButton view="Errors" queue={name}>Show failed</GoButton>}
+        <ActionButton label="Resume activation" question={`Resume activation of “${name}”?`} run={alter({ activation: "on" }, `Resumed “${name}”.`)}
+          whyNot={isActivationEnabled && `“${name}” is not paused.`} consequence="Handlers start again in every tab that has activated the queue." />
+        <ActionButton label="Pause activation" question={`Pause activation of “${name}”?`} run={alter({ activation: "off" }, `Paused “${name}”.`)}
+          whyNot={!isActivationEnabled && `“${name}” is paused.`} consequence="Running handlers finish, and no tab starts new ones. Messages still come in." />
+        {isSaga && <GoButton view="Sagas" queue={name}>Show runs</GoButton>}
         <GoButton view="Messages" queue={name}>Show messages</GoButton>
         <GoButton view="Pending" queue={name}>Show pending</GoButton>
         {!isSaga && <GoButton view="Outcomes" queue={name}>Show outcomes</GoButton>}
+        {failed > 0 && <GoButton view="Errors" queue={name}>Show failed</GoButton>}
       </>
     );
   }

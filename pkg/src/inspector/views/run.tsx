@@ -2,12 +2,12 @@ import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Run } from "../../broker/index.js";
 import { type RunName, useInspection } from "../context.js";
-import { ActionButton, Badge } from "../controls.js";
+import { ActionButton, BackButton, Badge } from "../controls.js";
 import { CopyButton } from "../details.js";
 import { parsed } from "../edit.js";
 import { clipped, clockTime, quoted, quotedId } from "../format.js";
 import type { Column } from "../grid.js";
-import { canTurn, findRun, type InspectedRun, RUN_STATES, stepsWith, toneOf, waitOfRun } from "../runs.js";
+import { canTurn, findRun, type InspectedRun, RUN_STATES, stepsWith, toneOf, UNENDED, waitOfRun } from "../runs.js";
 import { type LiveSource, Table } from "../table.js";
 import { TIME } from "../timeline/diagram.js";
 import { RUN_ROW_HEIGHT, runMark } from "../timeline/run-diagram.js";
@@ -28,7 +28,8 @@ function columnsFor(steps: string[]): Column<RunRow>[] {
   ];
 }
 
-function SignalButton({ saga, id, step }: RunName & { step: string }): VNode {
+function SignalButton({ saga, id, waitingFor }: RunName & Pick<Run, "waitingFor">): VNode {
+  const step = waitingFor ?? "";
   const runs = useInspection().monitor.hook.runs(saga);
   async function send(form: FormData): Promise<string> {
     const text = String(form.get("value")).trim();
@@ -39,6 +40,7 @@ function SignalButton({ saga, id, step }: RunName & { step: string }): VNode {
   return (
     <ActionButton
       label="Send signal"
+      whyNot={waitingFor === null && "The run waits for no signal."}
       question={`Send the signal to ${quoted(step)} of the run ${quotedId(id)}?`}
       consequence="The value becomes the step’s result, and the run goes on. Nothing checks that it is what the later steps expect. This can’t be undone."
       fields={
@@ -61,44 +63,38 @@ export function RunButtons({ saga, id, state, retryAt, waitingFor, canCancel }: 
     (await change) ? `${verb} ${name}.` : `Nothing changed: the run ${why}.`;
   return (
     <>
-      {waitingFor !== null && <SignalButton key="signal" saga={saga} id={id} step={waitingFor} />}
-      {(state === "stuck" || retryAt !== null) && (
-        <ActionButton
-          key="retry"
-          label="Retry"
-          question={`Retry ${name} now?`}
-          consequence="Its step, undo or onEnd is tried again at once, with the same idempotency key. A wait that has timed out begins again."
-          run={() => outcome(runs.retry(id), "Retried")}
-        />
-      )}
-      {canCancel && (
-        <ActionButton
-          key="cancel"
-          label="Cancel run"
-          question={`Cancel ${name}?`}
-          isDestructive
-          consequence="An attempt that is under way may finish. Then the run undoes its steps, last first, unless that attempt has completed its pivot. It can’t be resumed."
-          run={() =>
-            outcome(runs.cancel(id), "Cancelled", "compensates already, is past its pivot, has ended or is damaged")
-          }
-        />
-      )}
-      {(state === "running" || state === "compensating" || state === "stuck") && (
-        <ActionButton
-          key="abandon"
-          label="Abandon"
-          question={`Abandon ${name}?`}
-          isDestructive
-          consequence="It ends where it stands, and what its steps have done stays done. An attempt that is under way is aborted, but a server may still apply it. This can’t be undone."
-          run={() => outcome(runs.abandon(id), "Abandoned", "has ended, or only its onEnd is left")}
-        />
-      )}
+      <SignalButton saga={saga} id={id} waitingFor={waitingFor} />
+      <ActionButton
+        label="Retry"
+        whyNot={state !== "stuck" && retryAt === null && "The run is not stuck, and waits for no retry."}
+        question={`Retry ${name} now?`}
+        consequence="Its step, undo or onEnd is tried again at once, with the same idempotency key. A wait that has timed out begins again."
+        run={() => outcome(runs.retry(id), "Retried")}
+      />
+      <ActionButton
+        label="Cancel run"
+        whyNot={!canCancel && "The run compensates already, is past its pivot, or has no step left."}
+        question={`Cancel ${name}?`}
+        isDestructive
+        consequence="An attempt that is under way may finish. Then the run undoes its steps, last first, unless that attempt has completed its pivot. It can’t be resumed."
+        run={() =>
+          outcome(runs.cancel(id), "Cancelled", "compensates already, is past its pivot, has ended or is damaged")
+        }
+      />
+      <ActionButton
+        label="Abandon"
+        whyNot={!UNENDED.includes(state) && "The run has ended."}
+        question={`Abandon ${name}?`}
+        isDestructive
+        consequence="It ends where it stands, and what its steps have done stays done. An attempt that is under way is aborted, but a server may still apply it. This can’t be undone."
+        run={() => outcome(runs.abandon(id), "Abandoned", "has ended, or only its onEnd is left")}
+      />
     </>
   );
 }
 
 export function RunTimeline({ saga, id }: RunName): VNode {
-  const { monitor, back } = useInspection();
+  const { monitor } = useInspection();
   const [found, setFound] = useState<InspectedRun>();
   // No `isAffected`: attempts begin and tabs close without a commit.
   const source = useMemo<LiveSource<RunRow>>(
@@ -115,26 +111,28 @@ export function RunTimeline({ saga, id }: RunName): VNode {
   const run = found?.run;
   const waitsFor = found && waitOfRun(found, monitor);
   const canCancel = found !== undefined && canTurn(found);
+  const notes = (
+    <>
+      {run && (
+        <p class={`wait ${toneOf(run)}`}>
+          <Badge tone={toneOf(run)}>{RUN_STATES[run.state][0]}</Badge> <span>{waitsFor}</span>
+        </p>
+      )}
+      {found?.isPastPivot && <p class="note">Its pivot is done, so it only goes forward, and can’t be cancelled.</p>}
+      {canCancel && run?.deadline && (
+        <p class="note">It compensates unless it is done, or past a pivot, by {clockTime(run.deadline)}.</p>
+      )}
+    </>
+  );
 
   return (
     <>
       <div class="subject">
         <div class="buttons">
-          <button type="button" class="link" onClick={back.go}>
-            ← {back.view}
-          </button>
+          <BackButton />
           <h2>{`Run ${quotedId(id)} of ${clipped(saga, NAME_LENGTH)}`}</h2>
           <CopyButton what="id" text={() => id} />
         </div>
-        {run && (
-          <p class={`wait ${toneOf(run)}`}>
-            <Badge tone={toneOf(run)}>{RUN_STATES[run.state][0]}</Badge> <span>{waitsFor}</span>
-          </p>
-        )}
-        {found?.isPastPivot && <p class="note">Its pivot is done, so it only goes forward, and can’t be cancelled.</p>}
-        {canCancel && run?.deadline && (
-          <p class="note">It compensates unless it is done, or past a pivot, by {clockTime(run.deadline)}.</p>
-        )}
       </div>
       <Table
         noun="event"
@@ -143,9 +141,9 @@ export function RunTimeline({ saga, id }: RunName): VNode {
         rowHeight={RUN_ROW_HEIGHT}
         about={{ saga, id, state: run?.state, waitsFor, deadline: run?.deadline }}
         empty="This id has no run. An ended run is deleted when the saga’s “keep” is over."
-      >
-        {run && <RunButtons {...run} saga={saga} canCancel={canCancel} />}
-      </Table>
+        buttons={run && <RunButtons {...run} saga={saga} canCancel={canCancel} />}
+        notes={notes}
+      />
     </>
   );
 }

@@ -3,7 +3,7 @@ import { useMemo } from "preact/hooks";
 import { isBrokerError, type Run, type RunState } from "../../broker/index.js";
 import { Age, Id } from "../cells.js";
 import { type Place, type RunName, useInspection } from "../context.js";
-import { Badge, GoButton, named, useField, useSelect } from "../controls.js";
+import { Badge, GoButton, useField, useQueueSelect, useSelect } from "../controls.js";
 import type { Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
 import { canTurn, findRun, type InspectedRun, listRuns, RUN_STATES, toneOf, waitOfRun } from "../runs.js";
@@ -21,7 +21,7 @@ const placeOf = ({ saga, id }: RunName): Place => ({ view: "Sagas", run: { saga,
 const COLUMNS: Column<Row>[] = [
   {
     title: "Run",
-    width: 120,
+    width: 280,
     kind: "wide run-id",
     cell: (row) => (
       <GoButton isInGrid {...placeOf(row)}>
@@ -64,7 +64,7 @@ async function* withId(monitor: Monitor, sagas: string[], id: string, state?: Ru
 export function Sagas(): VNode {
   const { monitor, queues, go } = useInspection();
   const all = queues.filter(({ isSaga }) => isSaga);
-  const [saga, sagaSelect] = useSelect("queue", "Saga", [["", "All sagas"], ...named(all)]);
+  const [saga, sagaSelect] = useQueueSelect("Saga", all, { all: "All sagas" });
   const [chosen, stateSelect] = useSelect<RunState | "">("state", "State", [["", "Any state"], ...STATE_CHOICES]);
   const [id, idField] = useField("exactKey", "Exact id");
   const state = chosen === "" ? undefined : chosen;

@@ -42,7 +42,7 @@ export function Storage() {
       {isPersistent === true && <p><Badge tone="good">Persistent</Badge>: the browser keeps the data until the user clears it.</p>}
       {isPersistent === false && <p><Badge tone="warn">Best effort</Badge>: the browser may evict the data when space runs low.</p>}
       {manager().persist && (
-        <ActionButton label="Request persistence" question="Request persistent storage?" isDisabled={isPersistent === true} run={persist}
+        <ActionButton label="Request persistence" question="Request persistent storage?" whyNot={isPersistent && "The storage is persistent already."} run={persist}
           consequence="This applies to all data of this origin. The browser may ask you, or decide on its own." />
       )}
     </div>

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { type Subject, useInspection } from "../context.js";
-import { ActionButton, Badge, GoButton, useOrder } from "../controls.js";
+import { ActionButton, BackButton, Badge, GoButton, useOrder } from "../controls.js";
 import { servicesOf } from "../conversations.js";
 import { CopyButton, Text } from "../details.js";
 import { EndButtons } from "../end.js";
@@ -96,7 +96,7 @@ function titleOf(subject: Subject, outline: Outline | undefined, services: strin
 }
 
 export function Timeline({ subject }: { subject: Subject }): VNode {
-  const { monitor, queues, back } = useInspection();
+  const { monitor, queues } = useInspection();
   const [reverse, orderSelect] = useOrder();
   const [source, outline] = useTimeline(subject, reverse);
   const services = outline === undefined ? [] : servicesIn(outline);
@@ -117,14 +117,22 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
   const lane = outline?.conversations.find(({ isLane }) => isLane)?.sides[0];
   if (lane?.queue && lane.endpoint.key !== null && isSaga(queues, lane.queue))
     return <RunTimeline saga={lane.queue} id={lane.endpoint.key} />;
+  const notes = (
+    <>
+      {wait && (first !== undefined || wait[0] !== "Ended") && (
+        <p class={`wait ${WAITS[wait[0]]}`}>
+          <Badge tone={WAITS[wait[0]]}>{wait[0]}</Badge> <span>{wait[1]}</span>
+        </p>
+      )}
+      {losses && <p class="note">{losses}</p>}
+    </>
+  );
 
   return (
     <>
       <div class="subject">
         <div class="buttons">
-          <button type="button" class="link" onClick={back.go}>
-            ← {back.view}
-          </button>
+          <BackButton />
           <h2>{title}</h2>
           <code class="quiet">{shortId(id)}</code>
           <CopyButton what="id" text={() => id} />
@@ -147,18 +155,16 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
               </GoButton>
             )}
         </div>
-        {wait && (first !== undefined || wait[0] !== "Ended") && (
-          <p class={`wait ${WAITS[wait[0]]}`}>
-            <Badge tone={WAITS[wait[0]]}>{wait[0]}</Badge> <span>{wait[1]}</span>
-          </p>
-        )}
-        {losses && <p class="note">{losses}</p>}
       </div>
       <Table
         noun="event"
         source={source}
         columns={columnsFor(services)}
         rowHeight={STEP_HEIGHT}
+        notes={notes}
+        buttons={
+          !isGroup && outline?.conversations.map((open) => <EndButtons key={open.handles[0]} conversation={open} />)
+        }
         minWidth={TIME.width + services.length * COLUMN_WIDTH}
         aside={groups.some(hasState) && <States groups={groups} />}
         about={{ title, id, state: wait?.[0], waitsFor: wait?.[1], losses, groups }}
@@ -170,7 +176,6 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
         }
       >
         {orderSelect}
-        {!isGroup && outline?.conversations.map((open) => <EndButtons key={open.handles[0]} conversation={open} />)}
       </Table>
     </>
   );
@@ -191,6 +196,11 @@ function StepButtons({ step, whole, isInGroup, outline }: StepProps): VNode {
   const waits = status === "Retrying" || (status === "On hold" && failure === undefined);
   return (
     <>
+      {isInGroup && (
+        <GoButton view="Conversations" timeline={{ conversation: step.conversationId }}>
+          Show conversation
+        </GoButton>
+      )}
       {failure && <FailedButtons row={failure} whole={whole} />}
       {waits && queue !== undefined && messageId !== undefined && (
         <ActionButton
@@ -207,11 +217,6 @@ function StepButtons({ step, whole, isInGroup, outline }: StepProps): VNode {
       {failure && (
         <GoButton view="Errors" search={failure.messageId} selected={failure.conversationHandle + failure.messageId}>
           Show in Errors
-        </GoButton>
-      )}
-      {isInGroup && (
-        <GoButton view="Conversations" timeline={{ conversation: step.conversationId }}>
-          Show conversation
         </GoButton>
       )}
     </>

@@ -7,6 +7,8 @@ import { number, typeName } from "../format.js";
 import { BODY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
 
+const EMPTY = "Nothing is waiting for transmission.";
+
 const COLUMNS: Column<TransmissionRow>[] = [
   { title: "To", width: 110, cell: (row) => row.toService },
   { title: "Type", width: 100, kind: "extra", cell: (row) => typeName(row.messageType) },
@@ -31,11 +33,12 @@ export function Transmission() {
     return `Retry requested: ${number(sent)} sent so far, ${number(remaining)} waiting.`;
   }
 
+  const retryButton = (
+    <ActionButton label="Retry now" question="Retry all transmissions now?" whyNot={stats.transmissionQueued === 0 && EMPTY} run={retry}
+      consequence="Every back-off ends. A message is sent only if an open tab or worker has a route for it." />
+  );
   return (
-    <Table noun="outgoing message" source={source} columns={COLUMNS} empty="Nothing is waiting for transmission."
-      actions={(row) => <GoButton view="Conversations" timeline={{ conversation: row.conversationHandle }} selected={row.messageId}>Show timeline</GoButton>}>
-      <ActionButton label="Retry now" question="Retry all transmissions now?" isDisabled={stats.transmissionQueued === 0} run={retry}
-        consequence="Every back-off ends. A message is sent only if an open tab or worker has a route for it." />
-    </Table>
+    <Table noun="outgoing message" source={source} columns={COLUMNS} empty={EMPTY} buttons={retryButton}
+      actions={(row) => <GoButton view="Conversations" timeline={{ conversation: row.conversationHandle }} selected={row.messageId}>Show timeline</GoButton>} />
   );
 }
