@@ -32,7 +32,7 @@ const timelineOf = ({ handles }: Row) => ({ conversation: handles.split(" ")[0] 
 
 const COLUMNS: Column<Row>[] = [
   { title: "Conversation", width: 170, kind: "wide", cell: (row) => <GoButton isInGrid view="Conversations" timeline={timelineOf(row)}>{`${row.from} → ${row.to}`}</GoButton> },
-  { title: "State", width: 116, cell: ({ state }) => <Badge tone={WAITS[state]}>{state}</Badge> },
+  { title: "State", width: 124, cell: ({ state }) => <Badge tone={WAITS[state]}>{state}</Badge> },
   { title: "Waits for", width: 300, kind: "wide grow minor", cell: (row) => row.waitsFor.replace(/^It waits for /, "") },
   { title: "Group state, key or id", width: 260, kind: "mono extra", cell: (row) => row.groupState || <Id>{row.key ?? row.conversationId}</Id> },
   { title: "Age", width: 72, kind: "number", cell: (row) => <Age since={row.createdAt} /> },

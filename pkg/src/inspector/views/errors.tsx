@@ -20,7 +20,7 @@ type ErrorGroup = Cause & Pick<Failure, "timeOfFailure" | "stackTrace"> & { coun
 /** A dialog's message that could not be sent has its sender's handle for a queue. */
 const sourceOf = ({ failedQueue }: Cause) => (isUuid(failedQueue) ? "(sending)" : failedQueue);
 
-const SOURCE: Column<Cause> = { title: "Source", width: 110, kindWithRequests: "minor", cell: sourceOf };
+const SOURCE: Column<Cause> = { title: "Source", width: 96, kindWithRequests: "minor", cell: sourceOf };
 const ERROR: Column<Cause> = { title: "Error", width: 280, kind: "wide", cell: (row) => row.exceptionMessage };
 const KIND: Column<Cause> = { title: "Kind", width: 160, kind: "extra", cell: (row) => row.exceptionType };
 const FAILED: Column<Pick<Failure, "timeOfFailure">> = { title: "Failed", width: 110, kind: "number minor", cell: (row) => <><Age since={row.timeOfFailure} /> ago</> };
@@ -29,7 +29,7 @@ const KEPT: Column<FailedMessage> = {
 };
 
 const COLUMNS: Column<FailedMessage>[] = [
-  SOURCE, KEPT, { ...KEY, kind: "mono minor" }, ERROR, KIND, { ...BODY, kind: "wide mono minor" },
+  SOURCE, KEPT, { ...KEY, width: 96 }, ERROR, KIND, { ...BODY, kind: "wide mono minor" },
   { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts }, FAILED,
 ];
 const GROUP_COLUMNS: Column<ErrorGroup>[] = [

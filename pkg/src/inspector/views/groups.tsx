@@ -16,7 +16,7 @@ type Row = ConversationGroup & { state: Wait[0]; waitsFor: string; groupState: s
 const COLUMNS: Column<Row>[] = [
   { title: "Group", width: 110, kind: "mono extra", cell: (row) => <Id>{row.conversationGroupId}</Id> },
   { title: "Service", width: 120, kind: "wide", cell: (row) => <GoButton isInGrid view="Groups" timeline={{ group: row.conversationGroupId }}>{row.service}</GoButton> },
-  { title: "State", width: 116, cell: ({ state }) => <Badge tone={WAITS[state]}>{state}</Badge> },
+  { title: "State", width: 124, cell: ({ state }) => <Badge tone={WAITS[state]}>{state}</Badge> },
   { title: "Group state", width: 200, kind: "wide grow mono minor", cell: (row) => row.groupState },
   { title: "Queue", width: 120, kind: "wide extra", cell: (row) => row.queue },
   { title: "Held by", width: 168, kind: "extra", cell: ({ heldBy }) => <Badge tone={heldBy ? "warn" : "quiet"}>{heldBy ? HOLDERS[heldBy] : "Nobody"}</Badge> },

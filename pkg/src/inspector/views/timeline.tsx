@@ -1,11 +1,12 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { Id } from "../cells.js";
 import { type Subject, useInspection } from "../context.js";
 import { ActionButton, BackButton, Badge, GoButton, useOrder } from "../controls.js";
 import { servicesOf } from "../conversations.js";
 import { CopyButton, Text } from "../details.js";
 import { EndButtons } from "../end.js";
-import { clockTime, quoted, quotedId, shortId } from "../format.js";
+import { clockTime, quoted, quotedId } from "../format.js";
 import type { Column } from "../grid.js";
 import { print } from "../print.js";
 import { isSaga } from "../runs.js";
@@ -134,7 +135,9 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
         <div class="buttons">
           <BackButton />
           <h2>{title}</h2>
-          <code class="quiet">{shortId(id)}</code>
+          <code class="quiet">
+            <Id>{id}</Id>
+          </code>
           <CopyButton what="id" text={() => id} />
           {!isGroup &&
             !lane &&
