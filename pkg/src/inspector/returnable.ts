@@ -22,18 +22,15 @@ export async function returnable<R extends Returning>(hook: BrokerHooks, rows: R
   return rows.filter(({ conversationHandle }) => conversationHandle === null || open.has(conversationHandle));
 }
 
-/** Why a retry can't bring the row back. Undefined if it can. */
+/** Why a retry can't bring the row back. Undefined also until that is known, so that a quick click is not lost. */
 export function useWhyNoReturn(row: Returning): string | undefined {
   const { monitor, readAt, say } = useInspection();
-  const [canReturn, setCanReturn] = useState<boolean>();
+  const [canReturn, setCanReturn] = useState(true);
   useLayoutEffect(() => {
     returnable(monitor.hook, [row]).then(
       (rows) => setCanReturn(rows.length > 0),
       (error) => say(errorText(error)),
     );
   }, [row.conversationHandle, readAt]);
-  if (row.conversationHandle === null || canReturn) return undefined;
-  return canReturn === undefined
-    ? "Its conversation has not been read yet."
-    : "Its side of the conversation has ended.";
+  return canReturn ? undefined : "Its side of the conversation has ended.";
 }
