@@ -132,18 +132,20 @@ git-package: build
 
 # Filters for the tests that run random seeds. The other tests of the simulations break the broker on purpose, which is slow.
 SEEDED := seeds brokers_receive relays_move dependents_wait sagas_end backlogs_drain
+# What the quick suite leaves to `make test-all`: the repeat with leases, the counts of what calls cost, and long runs in virtual time.
+SLOW := ::without_locks cost:: costs:: sagas::backoff a_backlog_that_is_postponed a_custom_store_behaves p51_p55 d35_messages_postponed
 ifeq ($(QUICK),1)
 # Clippy compiles the quick suite, which saves lint-rust a pass over the same code. Its output needs a folder of its own.
 test-native: export RUSTC_WORKSPACE_WRAPPER := clippy-driver
 test-native: export CLIPPY_ARGS := -Dwarnings
 test-native: export CARGO_TARGET_DIR := $(TARGET)/quick
 endif
-# The rules, the simulations and the doctests, without a browser (QUICK=1: with clippy, and without the repeat with leases, the sabotage and the tests of growth).
+# The rules, the simulations and the doctests, without a browser (QUICK=1: with clippy, four seeds, no sabotage and none of SLOW).
 test-native:
 ifeq ($(QUICK),1)
 	@.ci/tools rustfmt-clippy
-	cargo test --no-fail-fast --lib --test client $(patsubst tests/%.rs,--test %,$(wildcard tests/*.rs)) -- --skip ::without_locks --skip cost::growth
-	cargo test --test simulation -- $(SEEDED)
+	cargo test --no-fail-fast --lib --test client $(patsubst tests/%.rs,--test %,$(wildcard tests/*.rs)) -- $(SLOW:%=--skip %)
+	SEEDS=4 cargo test --test simulation -- $(SEEDED)
 else
 	@.ci/tools rust
 	cargo test --no-fail-fast --all-targets -- --include-ignored
@@ -216,7 +218,7 @@ test-integrations: build
 
 # Cargo would take the released tests for today's if they shared a folder. The example is too short a run to repay optimization.
 .PHONY: test-released
-# Every release's saved databases, and the promised manual and examples, against today's package and crate.
+# The promised manual and examples against today's package and crate. No release's saved databases may have changed.
 test-released: build
 	@.ci/tools npm-js npm-packaging npm-integrations python nats chromium wasm-target wasm-pack wasm-bindgen chromium-driver
 	@$(VERSIONS)

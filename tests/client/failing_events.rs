@@ -10,12 +10,12 @@ async fn a_timer_whose_handler_keeps_failing_is_pending_with_its_error(shop: Sho
     });
     let queue = kitchen.queue();
     counter.begin_dialog("Kitchen").await?.send(&1).await?;
-    shop.clock.advance(secs(86_400)).await;
+    shop.clock.advance(secs(3_600)).await;
 
     let listed = queue.pending().await?;
     let [timer] = &listed[..] else { panic!("{listed:?}") };
     assert_eq!(timer.event, Some(DialogEvent::Timer("cooked".into())));
-    assert_eq!((timer.state, timer.attempts), (PendingState::Retrying, 1_440));
+    assert_eq!((timer.state, timer.attempts), (PendingState::Retrying, 60));
     assert_eq!(timer.last_error.as_deref(), Some("no gas"));
     assert_eq!(queue.watch().next().await.unwrap()?, listed);
     assert_eq!(queue.pending_count().await?, 1);

@@ -1,4 +1,4 @@
-// The seeds that have failed or that reach a rare case, by kind of run. Every run from seed 1 includes them, so `make test` does.
+// The seeds that have failed or that reach a rare case, by kind of run. Every run from seed 1 includes them, so `make test-all` does.
 // Add each seed that fails. One more random choice in a run changes what its seeds do.
 
 /** @type {Record<string, number[]>} */

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { untilUnsent } from "../../fixtures/fetch-site.mjs";
 import { form, formSite, layout, redirect } from "../../fixtures/form-site.mjs";
-import { onlyInTestAll } from "../../support/quick.mjs";
 
 const ERROR = '<ul class="errorlist"><li>No &lt;b&gt; or caf&eacute;.</li></ul>';
 const REASON = "Title: No <b> or café.";
@@ -25,7 +24,7 @@ async function resultWith(site, routes) {
   return resultOf(await site.flush());
 }
 
-test("the answer to a queued form", { skip: onlyInTestAll }, async (t) => {
+test("the answer to a queued form", async (t) => {
   const site = await formSite(t);
   const stream = { "Content-Type": "text/vnd.turbo-stream.html" };
   /** The form's page, which is `html` for so many loads after the write. */
