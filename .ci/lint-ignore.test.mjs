@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 
 /** Lower it when a file leaves the list. */
-const OLDER_FILES = 385;
+const OLDER_FILES = 384;
 
 const { files } = JSON.parse(readFileSync(new URL("lint-ignore.json", import.meta.url), "utf8"));
 const ignored = files.includes.filter((pattern) => pattern.startsWith("!")).map((pattern) => pattern.slice(1));

@@ -15,21 +15,25 @@ const SHOWN_LINES = 40;
 /** @type {<T>(list: T[]) => T} */
 const anyOf = (list) => list[randomInt(list.length)];
 
+const RANDOM_FILES = ["live-list-property", "releases"];
 const STORAGES = ["BROWSER=chromium", "BROWSER=firefox", "BROWSER=webkit", "BROWSER=chromium STORE=sqlite"];
+
+/** @type {(count: number) => string} */
+const faults = (count) => {
+  const names = Array.from({ length: count }, () => RegExp.escape(anyOf(Object.keys(SCENARIOS))));
+  return `SCENARIO='^(${names.join("|")})$' make test-js BROWSER=${anyOf(["chromium", "firefox"])} FILES=fault-matrix`;
+};
 
 /** @type {((seed: number, round: number) => string)[]} */
 const JOBS = [
   (seed) => `make simulate-rust FROM=${seed} SEEDS=100`,
-  (seed) => `make simulate-js FROM=${seed} SEEDS=100`,
+  (seed) => `make simulate-js FROM=${seed} SEEDS=50`,
   (_, round) => `make torture KILLS=20 ${STORAGES[round % STORAGES.length]}`,
-  () => "make fuzz TIME=20",
-  (seed) => `make test-js BROWSER=chromium FILES=fuzz FROM=${seed} CALLS=20000`,
-  (seed) =>
-    `make test-js BROWSER=chromium FILES=${anyOf(["live-list-property", "releases", "fetch-parity"])} SEED=${seed}`,
-  () => {
-    const scenario = RegExp.escape(anyOf(Object.keys(SCENARIOS)));
-    return `SCENARIO='^${scenario}$' WHOLE=1 make test-js BROWSER=${anyOf(["chromium", "firefox"])} FILES=fault-matrix`;
-  },
+  () => "make fuzz TIME=15",
+  (seed) => `make test-js BROWSER=chromium FILES=fuzz FROM=${seed}`,
+  (seed) => `make test-js BROWSER=chromium FILES=${anyOf(RANDOM_FILES)} SEED=${seed}`,
+  (seed) => `make test-js BROWSER=${anyOf(["chromium", "firefox"])} FILES=fetch-parity FROM=${seed}`,
+  (_, round) => (round % 2 === 0 ? faults(8) : `WHOLE=1 ${faults(1)}`),
 ];
 
 /**

@@ -21,14 +21,19 @@ async function visit(page, path) {
 const boxOf = (page, selector) => page.$eval(selector, (element) => element.getBoundingClientRect().toJSON());
 const overlap = (one, other) => Math.min(one.right, other.right) - Math.max(one.left, other.left) > 0.5 && Math.min(one.bottom, other.bottom) - Math.max(one.top, other.top) > 0.5;
 
-async function audit(page, what) {
-  for (const scheme of ["light", "dark"]) {
+async function auditIn(schemes, page, what) {
+  for (const scheme of schemes) {
     await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value: scheme }, { name: "prefers-reduced-motion", value: "reduce" }]);
     assert.deepEqual(await violations(page), [], `${what}, ${scheme}`);
   }
 }
 
-for (const width of [1280, 360]) {
+const audit = (page, what) => auditIn(["light", "dark"], page, what);
+
+// The colours do not depend on the width, so each scheme is checked at one.
+for (const [width, scheme] of [[1280, "light"], [360, "dark"]]) {
+  const audit = (page, what) => auditIn([scheme], page, what);
+
   onPage(`every view of the inspector, ${width} pixels wide`, async (page) => {
     await resize(page, width, 800);
     await openShop(page);

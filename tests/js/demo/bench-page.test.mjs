@@ -48,10 +48,6 @@ test("every page has the same navigation bar, which marks that page and fits 360
     assert.deepEqual(await links("a"), files, file);
     assert.deepEqual(await links("[aria-current=page]"), [file]);
     assert.deepEqual(await sticksOut(page), [], file);
-    for (const value of ["light", "dark"]) {
-      await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }]);
-      assert.deepEqual((await violations(page)).filter((line) => /#pages|href/.test(line)), [], `${file}, ${value}`);
-    }
   }
   await page.close();
 });

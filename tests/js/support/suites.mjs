@@ -11,8 +11,6 @@ import { store, suiteName } from "./stores.mjs";
 const NOT_IN_WEBKIT = [
   // A few cases are not repeatable there yet: see "The fault matrix" in tests/README.md.
   "fault-matrix",
-  "fault-matrix-2",
-  "fault-matrix-3",
   // These need navigations that webkit.mjs does not wait for, and compare with the other two browsers' `fetch`.
   "fetch-parity",
   "fetch-worker",
@@ -85,8 +83,6 @@ const SLOW = [
   "delayed-crash",
   "delayed-elsewhere",
   "fault-matrix",
-  "fault-matrix-2",
-  "fault-matrix-3",
   "fuzz",
   "leaks",
   "live-list-property",

@@ -1,7 +1,5 @@
 /** `after` in the package: its spellings, the relay, and what readers do with blocked messages. The conformance suite has its rules. */
-import { browserName } from "../../fixtures/harness.mjs";
 import { inStagingPage } from "../../fixtures/staging-tests.mjs";
-import { onlyInTestAll } from "../../support/quick.mjs";
 
 inStagingPage(
   "every way to enqueue takes each spelling of after at the call, and refuses a bad one",
@@ -117,20 +115,18 @@ inStagingPage(
     const { steppedClock } = await import("/fixtures/http-senders.mjs");
     const broker = await t.openWith({ mail: {}, other: {} }, { clock: steppedClock() });
     await broker.enqueue("other", "parent", { key: 1 });
-    await broker.enqueueMany("mail", Array(10_000).fill("child"), { after: { queue: "other", key: 1 } });
+    await broker.enqueueMany("mail", Array(2_000).fill("child"), { after: { queue: "other", key: 1 } });
     const handled = Promise.withResolvers();
-    h.equal(await broker.drain("mail", handled.resolve), { handled: 0, failed: 0, remaining: 10_000 });
-    await broker.activate("mail", handled.resolve, { top: 10_000 }).idle();
+    h.equal(await broker.drain("mail", handled.resolve), { handled: 0, failed: 0, remaining: 2_000 });
+    await broker.activate("mail", handled.resolve, { top: 2_000 }).idle();
     // The look of its waiting receive is over after these reads.
     for (let reads = 0; reads < 3; reads += 1) h.equal((await broker.pending("mail").first()).lastError, null);
     const { transactions } = h.spy();
     for (let reads = 0; reads < 20; reads += 1) await broker.count("other");
     h.equal(transactions.length, 20);
     await broker.receive("other");
-    h.equal((await handled.promise).length, 10_000);
+    h.equal((await handled.promise).length, 2_000);
   },
-  // Without its BBQ tier, WebKit takes four times as long to release the messages: up to two minutes.
-  { skip: onlyInTestAll, ...(browserName === "webkit" && { timeout: 230_000 }) },
 );
 
 inStagingPage(

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { address, browserName, inPage, launchWith, newPage, withPages } from "../../fixtures/harness.mjs";
 import { launch } from "../../support/browsers.mjs";
 
-// Answers Firefox's prompt with "Allow".
-if (browserName === "firefox") launchWith({ extraPrefsFirefox: { "dom.storageManager.prompt.testing": true, "dom.storageManager.prompt.testing.allow": true } });
+// Answers Firefox's prompt with "Allow". Chromium needs a new profile too, because it grants persistence to a host that is used much.
+if (browserName !== "webkit") launchWith({ extraPrefsFirefox: { "dom.storageManager.prompt.testing": true, "dom.storageManager.prompt.testing.allow": true } });
 
 // WebKitGTK has no `persist`, and its driver cannot open a private window.
 const only = browserName === "webkit" ? "chromium or firefox" : undefined;

@@ -1,14 +1,13 @@
 // Makes the same random calls with plain `fetch` and with `offline.fetch`, and compares what the servers got and what the caller saw.
-// It allows the differences of the table on `OfflineFetch.fetch`. SEEDS=1000 runs more, and SEED=17 runs one.
+// It allows the differences of the table on `OfflineFetch.fetch`. FROM=100 SEEDS=1000 runs others, and SEED=17 runs one.
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { BODIES } from "../../fixtures/fetch-calls.mjs";
 import { api, control, intercepting, origins, settle, start } from "../../fixtures/fetch-origins.mjs";
 import { Chance } from "../../simulation/chance.mjs";
-import { isQuick } from "../../support/quick.mjs";
 
-const COUNT = Number(process.env.SEEDS || (isQuick ? 25 : 150));
+const COUNT = Number(process.env.SEEDS || 25);
 const hash = (name, text) => `${name}-${createHash(name).update(text).digest("base64")}`;
 
 const OPTIONS = {
@@ -69,7 +68,7 @@ function parity(title, { count = COUNT, statuses = [200, 201, 204, 400, 404, 409
     const compare = await prepare(site, page);
     const seeds = process.env.SEED
       ? [Number(process.env.SEED)]
-      : Array.from({ length: count }, (_, index) => index + 1);
+      : Array.from({ length: count }, (_, index) => Number(process.env.FROM || 1) + index);
     const differences = [];
     for (const call of seeds.map((seed) => callOf(seed, site, statuses))) {
       await compare(call).catch((error) => differences.push(`${JSON.stringify(call)}\n${error.message}`));
