@@ -9,15 +9,15 @@ launchWith({
   webkit: { webkit: { visible: true, settings: { JSC_useGenerationalGC: "0" } } },
 }[browserName]);
 
-/** `body` gets the counters of fixtures/resources.mjs as its third argument, and returns the size of the wasm memory after each round. */
-function staysFlat(title, body, options = {}) {
+/** `body` gets the counters of fixtures/resources.mjs as its third argument, and returns the size of the wasm memory after each round. It may grow by the share `growth`. */
+function staysFlat(title, body, { growth = 0.12, ...options } = {}) {
   test(title, { timeout: 280_000, ...options }, async (context) => {
     const page = await newPage();
     try {
       const sizes = await page.run(`async (h, pb) => {
         const sizes = await (${body})(h, pb, await import("/fixtures/resources.mjs"));
         // The peak depends on which tasks overlap, so any round may add one step of 256 KiB, which is 11%.
-        h.ok(sizes.at(-1) <= sizes[0] * 1.12, "the wasm memory grew by more than 12% after the first round: " + sizes);
+        h.ok(sizes.at(-1) <= sizes[0] * ${1 + growth}, "the wasm memory grew by more than ${100 * growth}% after the first round: " + sizes);
         return sizes;
       }`);
       context.diagnostic(`wasm memory in KiB: ${sizes.map((bytes) => bytes / 1024).join(" ")}`);
@@ -69,7 +69,8 @@ staysFlat("1 000 brokers that are opened, used and closed leave nothing behind",
     sizes.push(resources.wasmBytes());
   }
   return sizes;
-});
+  // Opening writes the reserve of 512 KiB, for which the heap may once have no gap.
+}, { growth: 0.25 });
 
 staysFlat("100 000 messages through dialogs, handlers, delays and routes leave nothing behind", async (h, pb, resources) => {
   const signal = resources.countListenersOf(new AbortController().signal);
