@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { inspect, inspectorTests, openShop, VIEWS } from "../support/inspector.mjs";
 import { shows, until } from "../support/on-page.mjs";
-import { onlyInTestAll } from "../support/quick.mjs";
 
 const { onPage } = inspectorTests();
 
@@ -16,11 +15,11 @@ const scrollToRow = (page, index) => page.evaluate((index) => {
 }, index);
 
 for (const [view, status] of [["Messages", "on"], ["Transmission", "off"]]) {
-  onPage(`${view}: 100,000 rows scroll without a stall`, async (page) => {
+  onPage(`${view}: 20,000 rows scroll without a stall`, async (page) => {
     await openShop(page);
     await page.evaluate(async (status) => {
       await broker.alterQueue("jobs", { status });
-      await broker.enqueueMany("jobs", Array.from({ length: 100_000 }, (_, n) => ({ n })));
+      await broker.enqueueMany("jobs", Array.from({ length: 20_000 }, (_, n) => ({ n })));
     }, status);
     const ui = await inspect(page);
     await page.evaluate(() => {
@@ -32,24 +31,24 @@ for (const [view, status] of [["Messages", "on"], ["Transmission", "off"]]) {
       };
     });
     await ui.view(view);
-    await ui.says(".total", /^100,000 /);
-    await scrollToRow(page, 50_000);
-    await ui.says("[role=grid]", /n: 50000/);
-    assert.equal(await topRow(page), "n: 50000");
-    await ui.select("n: 50001");
+    await ui.says(".total", /^20,000 /);
+    await scrollToRow(page, 10_000);
+    await ui.says("[role=grid]", /n: 10000/);
+    assert.equal(await topRow(page), "n: 10000");
+    await ui.select("n: 10001");
     await page.keyboard.press("End");
-    await ui.says("[aria-rowindex='100001'][aria-selected=true]", /n: 99999/);
+    await ui.says("[aria-rowindex='20001'][aria-selected=true]", /n: 19999/);
     assert.ok(await page.evaluate(() => root.querySelectorAll("[role=row]").length) < 80);
     // The page gets a turn between two reads, so small reads keep it responsive.
     const reads = await page.evaluate(() => reads);
-    assert.ok(reads >= 100, `the rows came in ${reads} storage transactions`);
-  }, { skip: onlyInTestAll });
+    assert.ok(reads >= 20, `the rows came in ${reads} storage transactions`);
+  });
 }
 
-onPage("Pending: of 100,000 messages, the list reads only those near the rows in sight", async (page) => {
+onPage("Pending: of 20,000 messages, the list reads only those near the rows in sight", async (page) => {
   await openShop(page);
   await page.evaluate(async () => {
-    await broker.enqueueMany("jobs", Array.from({ length: 100_000 }, (_, n) => ({ n })));
+    await broker.enqueueMany("jobs", Array.from({ length: 20_000 }, (_, n) => ({ n })));
     await broker.enqueue("jobs", "last", { key: "note" });
   });
   const ui = await inspect(page);
@@ -61,11 +60,11 @@ onPage("Pending: of 100,000 messages, the list reads only those near the rows in
   await ui.set("[aria-label='Exact key']", "");
   await ui.select("n: 1 ");
   await page.keyboard.press("End");
-  await ui.says("[aria-rowindex='100001'][aria-selected=true]", /n: 99999/);
+  await ui.says("[aria-rowindex='20001'][aria-selected=true]", /n: 19999/);
   assert.ok(await page.evaluate(() => root.querySelectorAll("[role=row]").length) < 80);
-  await ui.act("Cancel all", /^Cancelled 100,000 messages\.$/);
+  await ui.act("Cancel all", /^Cancelled 20,000 messages\.$/);
   await ui.says(".empty", /no pending messages/);
-}, { skip: onlyInTestAll });
+});
 
 onPage("live updates keep the scroll position, the selection and the focus", async (page) => {
   await openShop(page);

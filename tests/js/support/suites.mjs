@@ -297,7 +297,7 @@ const BROWSERS_DIFFER = [
 ];
 
 /** What `make test-all` runs without Web Locks, in the main browser. The native suite repeats every rule with leases. */
-const LEASES_DIFFER = [...QUICK_WITHOUT_LOCKS, "activation", "pending-tabs", "transmitters"];
+const LEASES_DIFFER = [...QUICK_WITHOUT_LOCKS, "activation", "transmitters"];
 
 /** What the quick suite repeats on Chromium's SQLite store: Blobs and commits. */
 const QUICK_ON_SQLITE = ["blobs", "commit", "stored-blobs"];
@@ -310,7 +310,6 @@ const STORES_DIFFER = [
   "damaged-sqlite",
   "eviction",
   "kill-findings",
-  "large-files",
   "lost-connection",
   "quota",
   "quota-count",

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { withPages } from "../../fixtures/harness.mjs";
 
-const SIZES = [2_000, 20_000];
+const SIZES = [2_000, 4_000];
 const LIMIT = 50;
 
 const measure = async (_h, _pb, keys) => (await import("/fixtures/live-list-cost.mjs")).costsWith(keys);

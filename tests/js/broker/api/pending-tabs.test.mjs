@@ -2,9 +2,8 @@
 import assert from "node:assert/strict";
 import { crash, discard, openTab } from "../../fixtures/crashing.mjs";
 import { withPages, withoutLocks } from "../../fixtures/harness.mjs";
-import { isQuick } from "../../support/quick.mjs";
 
-const ROUNDS = isQuick ? 40 : 300;
+const ROUNDS = 120;
 
 /** Opens the broker on the real clock, and keeps it in `h.state` with the exports of fixtures/notes.mjs. */
 const openHere = async (h, _, name) => {

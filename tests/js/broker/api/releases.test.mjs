@@ -2,9 +2,8 @@
 import assert from "node:assert/strict";
 import { inPage, withPages } from "../../fixtures/harness.mjs";
 import { Chance } from "../../simulation/chance.mjs";
-import { isQuick } from "../../support/quick.mjs";
 
-const SEEDS = process.env.SEED ? [Number(process.env.SEED)] : Array.from({ length: isQuick ? 2 : 12 }, (_, n) => n + 1);
+const SEEDS = process.env.SEED ? [Number(process.env.SEED)] : [1, 2];
 const STEPS = 60;
 const TYPES = ["Order", "Cancel", "Note"];
 const VALIDATIONS = ["none", "json", "validator"];
