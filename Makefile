@@ -281,16 +281,16 @@ bench-gates: build
 
 lint: lint-rust lint-js lint-python lint-workflows ## run every linter and type check
 
-# In a folder of its own, so that it does not wait for Cargo's lock while the tests compile.
+# In a folder of its own, so that it does not wait for Cargo's lock while the tests compile. pkg/bindgen uses the build's dependencies.
 lint-rust: export CARGO_TARGET_DIR := $(TARGET)/lint
 # Formatting, clippy and rustdoc, native and wasm32 (QUICK=1: only the files that `make test-native QUICK=1` does not lint).
 lint-rust:
 	@.ci/tools rustfmt-clippy wasm-target
 	cargo fmt --all --check
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
-	cargo clippy --package pocket-broker-bindgen -- -D warnings
 	cargo clippy --manifest-path tests/fuzz/Cargo.toml --config profile.dev.debug=false --no-default-features -- -D warnings
 	cargo clippy --workspace --lib --examples --test client --test dedicated_worker --target $(WASM32) -- -D warnings
+	CARGO_TARGET_DIR="$(TARGET)" RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings cargo build --package pocket-broker-bindgen
 ifeq ($(QUICK),0)
 	cargo clippy --all-targets -- -D warnings
 	cargo clippy --workspace --test window --target $(WASM32) -- -D warnings

@@ -1,6 +1,7 @@
 /** Activation: readers that start by themselves, and what a failing handler means. */
 import assert from "node:assert/strict";
 import { inPage, inPageAndWorkers, withPages } from "../../fixtures/harness.mjs";
+import { onlyInTestAll } from "../../support/quick.mjs";
 
 inPageAndWorkers("b102: an arrival on an idle queue starts a reader; a handler's sends commit with it", async (h) => {
   const broker = await h.openShop();
@@ -189,7 +190,7 @@ inPage("idle and drain leave nothing behind that a reader held while they looked
     h.equal(await broker.count("kitchen"), 0);
   }
   await activation.stop();
-});
+}, { skip: onlyInTestAll });
 
 inPage("handlerTimeout aborts tx.signal and counts as a failure; a handler that goes on is nobody's any more", async (h) => {
   h.stopClock();

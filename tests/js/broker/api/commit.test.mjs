@@ -28,7 +28,7 @@ inPage("sends over many conversations, receives and ends share transactions too"
   h.ok(seen.transactions.length - before <= 20, `${seen.transactions.length - before} for 200 receives`);
   h.equal(got.map((batch) => batch.length), Array(200).fill(1));
   h.equal(got.flat().map((message) => message.body).sort((one, two) => one - two), Array.from({ length: 200 }, (_, n) => n));
-});
+}, { skip: onlyInTestAll });
 
 inPage("calls made in one tick happen in the order they were made", async (h) => {
   const broker = await h.openShop();

@@ -1,6 +1,7 @@
 /** Several pages, reloads and lost storage: one database, many eyes. */
 import assert from "node:assert/strict";
 import { address, browserName, inPage, withPages } from "../../fixtures/harness.mjs";
+import { onlyInTestAll } from "../../support/quick.mjs";
 
 const openHere = async (h, _, name) => {
   h.state.broker = await h.open({ definitions: h.shop() }, name);
@@ -59,7 +60,7 @@ withPages("what one page drops or moves is gone or moved in the other", 2, async
     (await h.state.broker.receive("counter", { top: Infinity })).map(({ body }) => body.code).join(),
   ]);
   assert.deepEqual(codes, ["QueueNotFound", "ServiceNotFound", "-8470"]);
-});
+}, { skip: onlyInTestAll });
 
 withPages("pages that send at the same time interleave without loss, repetition or gaps", 3, async (pages) => {
   const name = database();
@@ -153,7 +154,7 @@ withPages("what another page has just defined is checked here like anything else
   assert.deepEqual(settled, ["fulfilled", "fulfilled", "ValidationFailed", "fulfilled", "fulfilled"]);
   const rows = await left.step(async (h) => (await h.state.broker.select("kitchen").toArray()).map((row) => [row.messageTypeName, row.validation, row.body.n]));
   assert.deepEqual(rows, [["Four", "J", "in a transaction"], ["Five", "J", 0], ["Order", "N", 1], ["Six", "J", 2], ["Order", "N", 3]]);
-});
+}, { skip: onlyInTestAll });
 
 // Reports: helfer/apollo-link-queue#61
 withPages("a reload keeps the instance, the conversation and its rows", 1, async ([page]) => {
@@ -189,7 +190,7 @@ withPages("a send that resolved just before a reload is there after it", 1, asyn
     const rounds = await page.step(async (h) => (await h.state.broker.select("kitchen").toArray()).map((row) => row.body.round));
     assert.deepEqual(rounds, Array.from({ length: round + 1 }, (_, n) => n));
   }
-});
+}, { skip: onlyInTestAll });
 
 withPages("b96: a timer survives a reload, and fires when it is due", 1, async ([page]) => {
   const name = database();
@@ -211,7 +212,7 @@ withPages("b96: a timer survives a reload, and fires when it is due", 1, async (
     return names;
   }, handle);
   assert.deepEqual(names, ["overdue ", "later 5"]);
-});
+}, { skip: onlyInTestAll });
 
 withPages("a page that stops the moment a call resolves leaves no group locked", 1, async ([page]) => {
   for (const last of ["timer", "receive", "commit", "failure", "abort"]) {
@@ -234,7 +235,7 @@ withPages("a page that stops the moment a call resolves leaves no group locked",
     await page.step(openHere, name);
     await page.step((h, _, last) => h.until(async () => (await h.state.broker.groups().toArray()).every(({ heldBy }) => heldBy === null), `free groups after ${last}`), last);
   }
-});
+}, { skip: onlyInTestAll });
 
 withPages("two pages wait for one timer: exactly one DialogTimer, and both hear of it", 2, async ([left, right]) => {
   const name = database();
@@ -265,7 +266,7 @@ withPages("a page fires the timer that another one began and did not live to see
   await left.page.close();
   pages.shift();
   assert.deepEqual(await right.step((h) => h.state.enqueued), { queue: "counter" });
-});
+}, { skip: onlyInTestAll });
 
 withPages("deleteBroker in one page closes the broker of another", 2, async ([left, right]) => {
   const name = database();

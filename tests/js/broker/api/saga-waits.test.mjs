@@ -1,5 +1,6 @@
 /** Waits, `onEnd` and deploys in the package. tests/client has the rules. */
 import { inPage, withPages } from "../../fixtures/harness.mjs";
+import { onlyInTestAll } from "../../support/quick.mjs";
 
 const withSagas = (body) =>
   `async (h, pb, argument) => (${body})(h, pb, await import("/fixtures/sagas.mjs"), argument)`;
@@ -99,31 +100,36 @@ test("an onEnd that reads a result which a done run lacks makes it stuck", async
   h.match(lastError, /"fee"/);
 });
 
-withPages("a run is left to an old tab with its step, and is stuck once that has gone", 2, async ([older, newer]) => {
-  const name = await newer.step(async (h, pb) => {
-    h.state.broker = await h.open();
-    h.state.failed = h.collect(h.state.broker, "message-failed");
-    h.state.saga = await pb.saga(h.state.broker, "checkout", { steps: { other: { run() {} } } });
-    return h.state.broker.name;
-  });
-  const openOld = async (h, pb, { name, ids }) => {
-    const run = (_, { id }) => (ids.includes(id) ? new Promise(() => {}) : undefined);
-    h.state.saga = await pb.saga(await pb.openBroker(name), "checkout", { steps: { old: { run } }, maxReaders: 1 });
-    for (const id of ids) await h.state.saga.start(id, null);
-  };
-  await older.step(openOld, { name, ids: ["busy", "left"] });
-  await newer.step(async (h) => {
-    const run = await h.until(async () => {
-      const run = await h.state.saga.get("left");
-      return run.lastError && run;
-    }, "the skip");
-    h.equal([run.state, h.state.failed], ["running", []]);
-  });
-  await older.reload();
-  await newer.step(async (h) => {
-    h.equal((await h.state.saga.result("busy")).state, "stuck");
-    h.match((await h.state.saga.result("left")).lastError, /"old"/);
-  });
-  await older.step(openOld, { name, ids: [] });
-  await older.run(async (h) => h.equal((await h.state.saga.result("left")).state, "done"));
-});
+withPages(
+  "a run is left to an old tab with its step, and is stuck once that has gone",
+  2,
+  async ([older, newer]) => {
+    const name = await newer.step(async (h, pb) => {
+      h.state.broker = await h.open();
+      h.state.failed = h.collect(h.state.broker, "message-failed");
+      h.state.saga = await pb.saga(h.state.broker, "checkout", { steps: { other: { run() {} } } });
+      return h.state.broker.name;
+    });
+    const openOld = async (h, pb, { name, ids }) => {
+      const run = (_, { id }) => (ids.includes(id) ? new Promise(() => {}) : undefined);
+      h.state.saga = await pb.saga(await pb.openBroker(name), "checkout", { steps: { old: { run } }, maxReaders: 1 });
+      for (const id of ids) await h.state.saga.start(id, null);
+    };
+    await older.step(openOld, { name, ids: ["busy", "left"] });
+    await newer.step(async (h) => {
+      const run = await h.until(async () => {
+        const run = await h.state.saga.get("left");
+        return run.lastError && run;
+      }, "the skip");
+      h.equal([run.state, h.state.failed], ["running", []]);
+    });
+    await older.reload();
+    await newer.step(async (h) => {
+      h.equal((await h.state.saga.result("busy")).state, "stuck");
+      h.match((await h.state.saga.result("left")).lastError, /"old"/);
+    });
+    await older.step(openOld, { name, ids: [] });
+    await older.run(async (h) => h.equal((await h.state.saga.result("left")).state, "done"));
+  },
+  { skip: onlyInTestAll },
+);

@@ -44,7 +44,7 @@ for (const [file, isRefused] of formats.flatMap((file) => [[file, false], [file,
     allowUpgrades?.();
     const layout = async ({ name }) => Object.entries((await dump(name)).stores).map(([store, { records, ...rest }]) => [store, rest]);
     h.equal(await layout(broker), await layout(await h.open()), "the same stores and indexes as a new database");
-  }, { argument: { encoded: saved(file), isRefused } });
+  }, { argument: { encoded: saved(file), isRefused }, skip: isRefused && onlyInTestAll });
 }
 
 for (const format of [6, 7, 8]) {
