@@ -46,6 +46,20 @@ test("a signal and `otherwise` pass through a codec, and a watch lists the runs 
   h.equal(JSON.stringify(await dump(broker.name)).includes("secret"), false);
 });
 
+test("a step that awaits or returns a wait fails, so the run does not pass it", async (h, pb, t) => {
+  const clock = t.newClock();
+  const broker = await t.open({ clock });
+  const mistakes = { returns: () => pb.waitFor(), awaits: async () => void (await pb.waitFor()) };
+  for (const [name, run] of Object.entries(mistakes)) {
+    const loans = await pb.saga(broker, name, { steps: { approval: { run }, pay: { run() {} } } });
+    await loans.start(1, null);
+    await clock.advance(100);
+    const { state, results, lastError } = await loans.get(1);
+    h.equal([state, results], ["running", {}]);
+    h.match(lastError, /waitFor/);
+  }
+});
+
 test("onEnd gets the ended run, is retried, and commits before `result` resolves", async (h, pb, t) => {
   const clock = t.newClock();
   const broker = await t.open({ clock });

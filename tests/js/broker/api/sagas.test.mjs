@@ -331,6 +331,7 @@ test("bad input is refused by name, and stores nothing", async (h, pb, t) => {
     [{ steps: { a: { run, was: [1] } } }, "steps.a.was[0]"],
     [{ steps: { a: pb.waitFor } }, "steps.a"],
     [{ steps: { a: pb.waitFor(5_000) } }, "steps.a"],
+    [{ steps: { a: pb.waitFor("approval") } }, "steps.a"],
     [{ steps: { a: pb.waitFor({ timeout: -1 }) } }, "steps.a.timeout"],
     [{ steps: { a: pb.waitFor({ timeout: Date.now() }) } }, "steps.a.timeout"],
     [{ steps: { a: pb.waitFor({ timeout: 1, otherwise: run }) } }, "steps.a.otherwise"],

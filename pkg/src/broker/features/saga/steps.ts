@@ -36,11 +36,18 @@ const WAIT = /* @__PURE__ */ Symbol("waitFor");
  * A step of a saga whose result is the value of its `signal`. While a run waits there, it is "running", and costs nothing.
  * A pause is a wait with a `timeout` and `otherwise`.
  *
- * Errors: `saga` checks the options.
+ * Any signal lets the run go on, even `false`. To refuse, cancel the run, or throw `UnrecoverableError` in the next step.
+ *
+ * Errors: `saga` checks the options. A function that awaits or returns a wait fails with InvalidArgument.
  * @typeParam T The signal's value. Default: the type of `otherwise`. Without that, the signal has no value.
  */
 export function waitFor<T = void>(options?: WaitOptions<T>): WaitStep<T> {
-  return { [WAIT]: options } as unknown as WaitStep<T>;
+  // biome-ignore lint/suspicious/noThenProperty: without it, `await waitFor()` would go on at once, as if the signal had come.
+  return Object.defineProperty({ [WAIT]: options }, "then", { value: refuseAwait }) as unknown as WaitStep<T>;
+}
+
+function refuseAwait(): never {
+  throw invalid("waitFor", "makes a step, which can't be awaited or returned. Write `steps: { approval: waitFor(…) }`");
 }
 
 export function stepFunction(value: unknown, argument: string): StepFunction {
@@ -79,6 +86,8 @@ function readWait(name: string, step: unknown, path: string): Step {
   const given = (step as { [WAIT]: unknown })[WAIT];
   if (typeof given === "number")
     throw invalid(path, `needs its options in an object: \`waitFor({ timeout: ${given} })\``);
+  if (typeof given === "string")
+    throw invalid(path, "gives `waitFor` a name, but a wait is named by its key in `steps`. Write `waitFor()`");
   const misplaced = Object.keys(step as object).find((key) => key !== "was");
   if (misplaced !== undefined) {
     throw invalid(member(path, misplaced), "can't stand beside `waitFor(…)`. A wait has no function, and is no pivot");
