@@ -30,6 +30,7 @@ pub(super) type OpenBroker = Member;
 
 pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc<OpenBroker>> {
     let Settings { name, is_in_memory, durability, lock_timeout, delayed, delayed_store, clock } = settings;
+    let is_simulated = is_in_memory && clock.is_some();
     let mut given = Given::default();
     if let Some((clock, timer)) = clock {
         given.identities.clock.0 = Rc::as_ptr(&clock).addr().into();
@@ -43,7 +44,10 @@ pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc
     let settings = settings::Settings { durability, storage, lock_timeout, delayed };
     let callbacks = Callbacks::new(forward(signals, on_notification), forward(signals, on_close));
     let member = registry::join(&name, &settings, given, callbacks).await?;
-    member.core.commits.next_task.get_or_init(|| Rc::new(|| next_task().boxed_local()));
+    // A test clock moves on after a task, so it would overtake work that is split over several.
+    if !is_simulated {
+        member.core.commits.next_task.get_or_init(|| Rc::new(|| next_task().boxed_local()));
+    }
     Ok(member)
 }
 
