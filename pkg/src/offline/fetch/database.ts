@@ -7,8 +7,8 @@ import { recount } from "../../shared/recount.js";
 import { within } from "../../shared/waiting.js";
 import type { Entry, RequestRecord } from "./record.js";
 
-/** The database's version. A build refuses a higher one. In 4, a request may have an owner or be superseded, which older builds would ignore. */
-const FORMAT = 4;
+/** The database's version. A build refuses a higher one. In 5, a request may have a presumed owner, which older builds would ignore. */
+const FORMAT = 5;
 const STORES: (keyof Stores)[] = ["requests", "unrelayed", "state", "done"];
 /** Milliseconds after which a browser that does not answer counts as failed. */
 const TIME_LIMIT = 10_000;

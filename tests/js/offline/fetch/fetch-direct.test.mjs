@@ -353,7 +353,7 @@ check("a body that can't be read, or whose record is deleted during the attempt,
 
 check("a database of a newer format is refused", async (h, f) => {
   const name = h.name();
-  (await h.raw(`pocket-broker:fetch:${name}`, 5)).close();
+  (await h.raw(`pocket-broker:fetch:${name}`, 6)).close();
   const { offline, post, requests } = f.open({ name });
   for (const call of [() => post("milk"), offline.flush]) h.equal((await f.failure(call)).code, "VersionTooNew");
   h.equal([offline.unsent.getSnapshot(), offline.unsent.error.code, requests], [undefined, "VersionTooNew", []]);

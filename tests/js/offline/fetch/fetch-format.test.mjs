@@ -4,7 +4,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { inPage, withPages } from "../../fixtures/harness.mjs";
 import { withFetch } from "../../fixtures/offline-fetch-tests.mjs";
 
-const FORMAT = 4;
+const FORMAT = 5;
 
 const save = withFetch(async (h, f, pb) => {
   const { dump } = await import("/fixtures/database.mjs");

@@ -69,6 +69,23 @@ test("a form of an engine that can no longer start is given back, and no later e
   assert.deepEqual(site.saved, ["ann: tea"]);
 });
 
+test("a page that is too old for the broker's database leaves its forms to the newer build", async (t) => {
+  const site = await offlineSite(t, { policy: (path) => path === "/sw.js" && NO_WASM });
+  site.routes["POST /save"] = (response) => response.writeHead(429).end();
+  await site.post("save", "milk");
+  await shows(() => site.count("POST /save") > 1, true);
+  await site.page.$eval("pocket-unsent", async ({ offline }) => {
+    const upgrade = indexedDB.open((await offline.broker()).name, 99);
+    await new Promise((resolve) => upgrade.addEventListener("success", resolve));
+    upgrade.result.close();
+  });
+  await site.go("/list");
+  const code = await site.page.$eval("pocket-unsent", ({ offline }) => offline.broker().catch(({ code }) => code));
+  assert.equal(code, "VersionTooNew");
+  await site.go("/list");
+  await shows(statesOf(site), ["failing"]);
+});
+
 test("a form does not wait for an engine whose download is slow", async (t) => {
   const site = await offlineSite(t, { options: { wasm: "/pkg/wasm/pocket_broker_bg.wasm?slow" } });
   site.stalled = "?slow";

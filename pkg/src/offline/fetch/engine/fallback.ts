@@ -31,7 +31,8 @@ export async function withFallback(host: Host, starting: Promise<Engine>): Promi
   } catch (error) {
     // A worker leaves a lasting failure to the pages, whose engine may work.
     host.attemptForm = globalThis.document || !isLasting(error) ? attemptForm : undefined;
-    if (!globalThis.document || !isLasting(error)) throw error;
+    // After VersionTooNew, the engine of the newer build sends the forms.
+    if (!globalThis.document || !isLasting(error) || error.code === "VersionTooNew") throw error;
     report("The engine can't start", error.message, "Queued forms are sent only while a page is open.");
     // The next load repeats it.
     await failRelayed(host).catch(() => {});
