@@ -6,7 +6,7 @@ import { portions, shortId, stateName } from "./words.js";
 
 /** @typedef {import("./broker.js").Message} Message */
 /** @typedef {import("./broker.js").ConversationEndpoint} Endpoint */
-/** @typedef {{ name: string, label: string, says?: string, repeats?: boolean }} Action `says` begins with the label. `repeats`: each quick click counts. */
+/** @typedef {{ name: string, label: string, says?: string }} Action `says` begins with the label. */
 
 /**
  * @param {string} id of the table
@@ -26,8 +26,8 @@ export function showConversations(id, endpoints, orders, actions) {
 /** @param {Endpoint} endpoint @param {readonly Action[]} actions */
 function createRow(endpoint, actions) {
   const short = shortId(endpoint.conversationId);
-  const buttons = actions.map(({ name, label, says = label, repeats }) =>
-    el("button", { type: "button", class: "small", "data-action": name, "aria-label": `${says}, conversation ${short}`, title: says, ...(repeats && { "data-repeats": "" }) }, label));
+  const buttons = actions.map(({ name, label, says = label }) =>
+    el("button", { type: "button", class: "small", "data-action": name, "aria-label": `${says}, conversation ${short}`, title: says }, label));
   return el("tr", { role: "row", "data-handle": endpoint.conversationHandle, "data-conversation": endpoint.conversationId },
     el("th", { scope: "row", role: "rowheader", class: "c-talk" }, timelineLink(endpoint.conversationId)),
     el("td", { role: "cell", class: "c-state" }),

@@ -12,7 +12,7 @@ import { counted } from "./words.js";
 /** @typedef {import("./broker.js").QueueInfo} QueueInfo */
 
 const COUNTER_ACTIONS = [{ name: "end", label: "End" }, { name: "undo", label: "Undo", says: "Undo the orders and end" }];
-const KITCHEN_ACTIONS = [{ name: "ready", label: "Serve", repeats: true, says: "Serve: tell the counter that the dish is ready" }, { name: "end", label: "End" }, { name: "reject", label: "Reject", says: "Reject: end with an error" }];
+const KITCHEN_ACTIONS = [{ name: "ready", label: "Serve", says: "Serve: tell the counter that the dish is ready" }, { name: "end", label: "End" }, { name: "reject", label: "Reject", says: "Reject: end with an error" }];
 
 /** @param {Broker} broker */
 async function read(broker) {

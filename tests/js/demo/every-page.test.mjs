@@ -29,6 +29,8 @@ const FORMS = {
   "form.html": { field: "#dish", submit: "#place", rows: "#received li" },
 };
 
+const SERVE = '#kitchen-talks [data-action="ready"]';
+
 async function visit(page, path) {
   await page.goto(new URL(path, page.url()).href);
   await until(page, () => Object.values(document.documentElement.dataset).includes("done"));
@@ -82,6 +84,14 @@ onPage("a double click is one action, even if the first has finished and another
   await showsWaiting(page, ["b", "c"]);
   await click(page, 1);
   await showsWaiting(page, ["c"]);
+});
+
+onPage("a double click on Serve sends one Ready", async (page) => {
+  await page.hover(SERVE);
+  for (const clickCount of [1, 2]) await click(page, clickCount);
+  // A second Ready would be stored before this order.
+  await add(page, "index.html", "Tea");
+  await showsCount(page, '#counter-rows [data-type="Ready"]', 1);
 });
 
 onPage(
@@ -141,7 +151,7 @@ onPage("each quick click on a repeatable action counts", async (page) => {
     );
   }
 
-  await clicks('#kitchen-talks [data-action="ready"]', 3);
+  for (let served = 0; served < 3; served += 1) await clicks(SERVE, 1);
   await showsCount(page, '#counter-rows [data-type="Ready"][data-status="1"]', 3);
   await clicks("#counter-receive", 3);
   await showsCount(page, '#counter-rows [data-type="Ready"][data-status="0"]', 3);
