@@ -1,6 +1,7 @@
 // @ts-check
 // Shows the runs, their prompts, and the suppliers' switches and ledger. What a visitor has typed is put in as text.
 import { byId, cell, el, fillTable, keyed, noteMore, setText } from "./dom.js";
+import { isDeclined } from "./trip-saga.js";
 import { log } from "./view-log.js";
 import { counted, remaining, shortId } from "./words.js";
 
@@ -45,7 +46,7 @@ function bookingStep({ endedAt, step, history }) {
 /** The step that waits books nothing, so it has no undo either. @param {Run} run */
 function confirmState({ waitingFor, results, cause, state }) {
   if (waitingFor !== null) return "asking";
-  if (Object.hasOwn(results, "confirm")) return "confirmed";
+  if (Object.hasOwn(results, "confirm")) return isDeclined({ results }) ? "declined" : "confirmed";
   if (cause === "expired") return "expired";
   return state === "running" ? "waiting" : "skipped";
 }
@@ -53,6 +54,8 @@ function confirmState({ waitingFor, results, cause, state }) {
 /** @param {Run} run @param {string} step */
 function stepState(run, step) {
   if (step === "confirm") return confirmState(run);
+  // That step refuses a declined price itself, and does not ask the bank.
+  if (step === "payment" && isDeclined(run)) return "skipped";
   // An abandon waits for no answer, so the booking or its cancellation may have reached the supplier.
   if (run.state === "abandoned" && step === run.step) return "unknown";
   const booking = bookingStep(run);
@@ -77,6 +80,7 @@ function status(run) {
   }
   if (run.state === "stuck") return `${run.lastError} Waits for Retry or Abandon.`;
   if (untilRetry(run) > 0) return `${run.lastError} Next attempt ${remaining(untilRetry(run))}.`;
+  if (run.state === "running" && isDeclined(run)) return "You declined the price.";
   if (run.state === "running" && run.step === "confirm") return "Waits for you to confirm the price.";
   if (run.state === "running") return `Waits for the ${run.step} to be confirmed.`;
   const refusal = run.history.find((event) => event.outcome === "refused");
@@ -156,7 +160,7 @@ function createPrompt(run) {
     "li",
     { class: "tray" },
     el("p", {}, el("strong", {}, price), " Unless you confirm within two minutes of the offer, the trip is undone."),
-    el("p", { class: "actions" }, button("confirm", "Confirm", "primary"), button("cancel", "Decline", "")),
+    el("p", { class: "actions" }, button("confirm", "Confirm", "primary"), button("decline", "Decline", "")),
   );
 }
 

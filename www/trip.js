@@ -36,10 +36,11 @@ function wireRuns(trips) {
     const button = /** @type {Element} */ (event.target).closest("button");
     const id = button?.closest("li")?.dataset.key;
     if (!button || !id || button.getAttribute("aria-disabled") === "true") return;
-    const action = /** @type {"confirm" | "cancel" | "retry" | "abandon"} */ (button.dataset.action);
+    const action = /** @type {"confirm" | "decline" | "cancel" | "retry" | "abandon"} */ (button.dataset.action);
     const what = button.getAttribute("aria-label") ?? action;
     void act(what, async () => {
-      const isInTime = await (action === "confirm" ? trips.signal(id, "confirm") : trips[action](id));
+      const isAnswer = action === "confirm" || action === "decline";
+      const isInTime = await (isAnswer ? trips.signal(id, "confirm", action === "confirm") : trips[action](id));
       if (!isInTime) log(`${what}: too late, the trip has moved on.`, { kind: "note" });
     });
   });

@@ -72,9 +72,10 @@ onPage("every tab asks for the price, also after a reload, and declining undoes 
   await opened(other);
   await showsPrompts(other, 1);
   await showsPrompts(page, 1);
-  await press(other, '#prompts [data-action="cancel"]');
+  await press(other, '#prompts [data-action="decline"]');
   await showsPrompts(page, 0);
   await showsLedger(other, ["flight booked", "hotel booked", "hotel cancelled", "flight cancelled"]);
+  await showsSteps(page, ["undone", "undone", "declined", "skipped"]);
   assert.ok(await other.$("#trips:focus"), "the focus stays in the panel");
 });
 
