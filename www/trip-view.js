@@ -57,6 +57,7 @@ function stepState(run, step) {
   // That step refuses a declined price itself, and does not ask the bank.
   if (step === "payment" && isDeclined(run)) return "skipped";
   // An abandon waits for no answer, so the booking or its cancellation may have reached the supplier.
+  // No field of an abandoned run says whether it was stuck, or had been retried since.
   if (run.state === "abandoned" && step === run.step) return "unknown";
   const booking = bookingStep(run);
   if (step === booking) return "booking";
@@ -76,7 +77,8 @@ function status(run) {
   if (run.state === "done") return "Everything is booked.";
   if (run.state === "abandoned") {
     const isUnknown = run.steps.some((step) => stepState(run, step) === "unknown");
-    return `Nothing more is booked or undone.${isUnknown ? ` Only the ledger tells what became of the ${run.step}.` : ""}`;
+    const doubt = ` The trip does not record whether a request was under way, so only the ledger tells what became of the ${run.step}.`;
+    return `${run.lastError} Nothing more is booked or undone.${isUnknown ? doubt : ""}`;
   }
   if (run.state === "stuck") return `${run.lastError} Waits for Retry or Abandon.`;
   if (untilRetry(run) > 0) return `${run.lastError} Next attempt ${remaining(untilRetry(run))}.`;

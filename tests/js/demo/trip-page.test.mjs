@@ -172,6 +172,21 @@ onPage("a trip that is abandoned before the answer to a cancellation does not kn
   await showsSteps(page, ["booked", "unknown", "skipped", "skipped"]);
 });
 
+onPage("a stuck trip that is abandoned still shows its stored error", async (page) => {
+  await set(page, { pace: FAST, flight: "refuses-cancellations", hotel: "refuses-bookings" });
+  await book(page);
+  await showsRuns(page, ["stuck"]);
+  const error = await page.evaluate(async () => {
+    const broker = await (await import("./broker.js")).openBroker("pocket-broker-trip");
+    const trips = await (await import("./trip-saga.js")).openTrips(broker);
+    return (await trips.list().first()).lastError;
+  });
+  await press(page, button("abandon"));
+  await showsRuns(page, ["abandoned"]);
+  const status = await page.$eval(".run-status", (status) => status.textContent);
+  assert.ok(status.includes(error), status);
+});
+
 onPage("on a phone, stuck trips to one place differ by the ends of their ids", async (page) => {
   await resize(page, 360, 700);
   await set(page, { pace: FAST, flight: "refuses-cancellations", hotel: "refuses-bookings" });
