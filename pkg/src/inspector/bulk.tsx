@@ -7,6 +7,8 @@ import { counted, number } from "./format.js";
 export interface Bulk<R> {
   verb: string;
   consequence: string;
+  /** A sentence that says which rows `applies` and `narrow` leave out. */
+  leftOut: string;
   isDestructive?: boolean;
   /** Whether the action can change this row. Default: any. */
   applies?(row: R): boolean;
@@ -27,25 +29,29 @@ interface BulkProps<R> {
 }
 
 export function BulkButton<R extends object>({ bulk, noun, scope, rows, isIdle }: BulkProps<R>): VNode {
-  const { verb, consequence, isDestructive = false, applies, narrow, run } = bulk;
-  const nothing = `There is nothing to ${verb.toLowerCase()} among these.`;
+  const { verb, consequence, leftOut, isDestructive = false, applies, narrow, run } = bulk;
+  const nothing = `There is nothing to ${verb.toLowerCase()} among these. ${leftOut}`;
 
   async function prepare(signal: AbortSignal): Promise<Question | string> {
     const found: R[] = [];
+    let total = 0;
     for await (const row of rows()) {
       signal.throwIfAborted();
+      total += 1;
       if (applies?.(row) ?? true) found.push({ ...row, body: undefined });
     }
     const targets = (await narrow?.(found)) ?? found;
     if (targets.length === 0) return nothing;
-    return { question: `${verb} ${counted(targets.length, noun)}?`, run: () => run(targets) };
+    const part = targets.length < total ? `${number(targets.length)} of ` : "";
+    return { question: `${verb} ${part}${counted(total, noun)}?`, run: () => run(targets) };
   }
 
   return (
     <ActionButton
       label={`${verb} ${scope}`}
+      widestLabel={scope === "all" ? `${verb} selected` : undefined}
       whyNot={isIdle && nothing}
-      consequence={consequence}
+      consequence={`${consequence} ${leftOut}`}
       isDestructive={isDestructive}
       prepare={prepare}
     />

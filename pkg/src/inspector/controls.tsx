@@ -15,14 +15,15 @@ export function Badge({ tone, children }: { tone: Tone; children: ComponentChild
 /**
  * An action that does not apply now keeps its place, because its neighbour would otherwise move under the pointer. `whyNot` then says why.
  * `aria-disabled` rather than `disabled`, which would drop the focus when a live update sets it.
+ * A button whose label changes keeps the room for `widestLabel`.
  */
-export function ActionButton({ whyNot, ...action }: Action & { whyNot?: string | false | undefined }) {
+export function ActionButton({ whyNot, widestLabel, ...action }: Action & { whyNot?: string | false | undefined; widestLabel?: string | undefined }) {
   const { confirm, say, isReadOnly } = useInspection();
   const [isRunning, onRunning] = useState(false);
   if (isReadOnly && !action.changesNothing) return null;
   const obstacle = isRunning ? `${action.label}: no answer yet. It is offered again once that has come.` : whyNot || undefined;
   const onClick = () => (obstacle === undefined ? confirm({ ...action, onRunning }) : say(obstacle));
-  return <button aria-haspopup="dialog" aria-disabled={obstacle !== undefined} title={obstacle} onClick={onClick}>{action.label}</button>;
+  return <button aria-haspopup="dialog" aria-disabled={obstacle !== undefined} title={obstacle} data-widest={widestLabel} onClick={onClick}>{action.label}</button>;
 }
 
 /** Its id lets a quick second click lead further back. */

@@ -34,6 +34,11 @@ export const BODY: Column<unknown> = {
 /** Left out while no row has a key. */
 export const KEY: Column<{ key: string | null }> = { title: "Key", width: 120, kind: "mono", kindWithRequests: "mono minor", cell: (row) => <Id>{row.key ?? "–"}</Id> };
 
+/** The broker's count leaves out `RetryLater` and the retries of `replay` and of a saga. No number is shown where that would mislead. */
+export const attemptsColumn = <R extends { attempts: number; lastError: string | null }>(isRun: (row: R) => boolean): Column<R> => ({
+  title: "Attempts", width: 84, kind: "number extra", cell: (row) => (isRun(row) || (row.attempts === 0 && row.lastError !== null) ? "–" : row.attempts),
+});
+
 /** What a column shows of a row. */
 export function contentOf<R>(column: Column<R>, { row, preview, request }: Pick<Entry<R>, "row" | "preview" | "request">): ComponentChildren {
   return column.title === BODY.title && request ? <span class="request">{request.map((part) => <span>{part}</span>)}</span> : column.cell(row, preview);

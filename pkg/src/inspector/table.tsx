@@ -7,13 +7,13 @@ import { useFocusFallback, useInspection, useRedraw } from "./context.js";
 import { useField } from "./controls.js";
 import { Details } from "./details.js";
 import { DownloadButton, type About } from "./download.js";
-import { counted, number } from "./format.js";
+import { counted, number, quoted } from "./format.js";
 import { Grid, ROW_HEIGHT, type Column } from "./grid.js";
 import { BODY_LENGTH, Listing, MAX_ROWS, type Entry, type Matcher, type Source } from "./listing.js";
 import { matcherOf } from "./search.js";
 
 const SHORT_LIST = 1_000;
-const BODIES = `the columns except running times, ids, and the first ${number(BODY_LENGTH)} characters of a body`;
+const BODIES = `ids, the first ${number(BODY_LENGTH)} characters of each body, and the other columns except running times`;
 
 export interface LiveSource<R> extends Source<R> {
   /** Whether a commit affects the rows. Without it they are read again whenever the monitor has read. */
@@ -37,6 +37,8 @@ interface TableProps<R> {
   onOpen?(row: R): void;
   /** What a search covers, for the text that says that nothing matches. */
   searched?: string;
+  /** The queue that the list is limited to, for the same text. Empty for all. */
+  queue?: string;
   /** Stands below the toolbar, so that a change of its height moves no button. */
   notes?: ComponentChildren;
   /** Stands beside the rows. */
@@ -51,7 +53,7 @@ interface TableProps<R> {
   children?: ComponentChildren;
 }
 
-export function Table<R extends object>({ noun, source, columns, empty, actions, bulk = [], onOpen, searched = BODIES, notes, aside, about, rowHeight = ROW_HEIGHT, minWidth = 0, buttons, children }: TableProps<R>) {
+export function Table<R extends object>({ noun, source, columns, empty, actions, bulk = [], onOpen, searched = BODIES, queue, notes, aside, about, rowHeight = ROW_HEIGHT, minWidth = 0, buttons, children }: TableProps<R>) {
   const { place } = useInspection();
   const [typed, searchField] = useField("search", `Search ${noun}s`, "Search");
   const search = typed.trim();
@@ -101,9 +103,11 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
           <BulkButton key={each.verb} bulk={each} noun={noun} scope={isChecked ? "selected" : "all"} rows={chosenRows} isIdle={isIdle(each)} />
         ))}
         {buttons}
-        <span class="checked" aria-live="polite">{isChecked && `${number(checks.keys.size)} selected`}</span>
-        {isChecked && <button class="link" onClick={checks.clear}>Clear selection</button>}
-        <span class="total">{totalText(listing, noun)}</span>
+        <div class="tally">
+          <span class="checked" aria-live="polite">{isChecked && `${number(checks.keys.size)} selected`}</span>
+          {isChecked && <button class="link" onClick={checks.clear}>Clear selection</button>}
+          <span class="total" hidden={isChecked}>{totalText(listing, noun)}</span>
+        </div>
       </div>
       {notes && <div class="notes">{notes}</div>}
       {listing.error && <p class="banner" role="alert">{listing.error}</p>}
@@ -112,7 +116,7 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
           <Grid element={grid} label={`${noun}s`} columns={columns} listing={listing} selected={index} rowHeight={rowHeight} minWidth={minWidth}
             onOpen={onOpen} checks={bulk.length > 0 ? checks : undefined}
             onSelect={(selected) => setSelection({ listing, entry: selected })} />
-          {listing.total === 0 && !listing.error && <p class="empty">{search ? `Nothing matches the search, which covers ${searched}.` : empty}</p>}
+          {listing.total === 0 && !listing.error && <p class="empty">{search ? `Nothing ${queue ? `in ${quoted(queue)} ` : ""}matches. The search covers ${searched}.` : empty}</p>}
         </div>
         {entry ? (
           <Details key={entry.key} noun={noun} entry={entry} listing={listing} isGone={index === undefined} onClose={close} onFocusLost={focusGrid}

@@ -1,5 +1,6 @@
 /** The inspector's views of pending messages and outcomes, on a broker that an application runs in another tab. */
 import assert from "node:assert/strict";
+import { resize } from "../support/browsers.mjs";
 import { inspect, inspectorTests, OFFERED, openShop } from "../support/inspector.mjs";
 import { until } from "../support/on-page.mjs";
 
@@ -105,6 +106,35 @@ onNotes("no action takes the place of another when a row, a selection or a queue
   await ui.says("#tab-Errors", /2$/);
   await ui.says(".total", /^0 /);
   assert.equal(await ui.text(OFFERED), "Download");
+});
+
+onNotes("a selection moves no row and no button, at any width", async (ui, _, page) => {
+  const layout = () =>
+    page.evaluate(() =>
+      [...globalThis.root.querySelectorAll("[role=grid], .toolbar [aria-haspopup]")].map((element) => {
+        const { x, y, width } = element.getBoundingClientRect();
+        return [x, y + scrollY, width];
+      }),
+    );
+  for (const width of [1280, 800, 375]) {
+    await resize(page, width, 900);
+    const before = await layout();
+    await ui.click("[aria-label='Select row 1']");
+    await ui.says(".checked", /1/);
+    assert.deepEqual(await layout(), before, `${width} pixels`);
+    await ui.click("button", "Clear selection");
+    await ui.says(".checked", /^$/);
+  }
+});
+
+onNotes("a search without a match names the queue that it has covered", async (ui) => {
+  for (const view of ["Pending", "Messages", "Errors"]) {
+    await ui.view(view);
+    await ui.set("[aria-label=Queue]", "jobs");
+    await ui.set("[placeholder=Search]", "no such words");
+    await ui.says(".total", /^0 /);
+    assert.match(await ui.text(".empty"), /“jobs”/, view);
+  }
 });
 
 onNotes("a message on hold counts as failed and not as ready, until it is retried", async (ui, app) => {
@@ -362,6 +392,12 @@ onRelated("a blocked message leads to what it waits for, in its own queue and in
   }
   await ui.act("Cancel message", /^Cancelled the message\.$/, () => ui.says("dialog", /Dependent messages go on hold/));
   await ui.says("#tab-Pending", /2 on hold/);
+});
+
+onRelated("a queue's failed messages include each one that is on hold", async (ui) => {
+  await ui.view("Queues");
+  await ui.set("[placeholder=Search]", "photos");
+  await ui.hasRows(["Queued", "Failed"], ["2|1"]);
 });
 
 onRelated("a dependent is ready once its parent is done, or once it is retried after a cancel", async (ui, app) => {

@@ -1,5 +1,5 @@
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
-import type { FailedMessage } from "../../broker/index.js";
+import type { FailedMessage, QueueInfo } from "../../broker/index.js";
 import { BulkButton, outcomeOf, type Bulk } from "../bulk.js";
 import { Age } from "../cells.js";
 import { useInspection } from "../context.js";
@@ -7,7 +7,7 @@ import { ActionButton, Badge, GoButton, RunLink, useQueueSelect, useSelect } fro
 import { EditButton } from "../edit.js";
 import { isOnHold, type Failure } from "../failures.js";
 import { counted, errorText, isUuid, number, quoted } from "../format.js";
-import { BODY, KEY, type Column } from "../grid.js";
+import { attemptsColumn, BODY, KEY, type Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
 import { returnable, useWhyNoReturn } from "../returnable.js";
 import { isSaga } from "../runs.js";
@@ -28,9 +28,9 @@ const KEPT: Column<FailedMessage> = {
   title: "State", width: 112, kind: "minor", cell: (row) => (isOnHold(row) ? <Badge tone="bad">On hold</Badge> : <Badge tone="quiet">Error queue</Badge>),
 };
 
-const COLUMNS: Column<FailedMessage>[] = [
+const columnsOf = (queues: QueueInfo[]): Column<FailedMessage>[] => [
   SOURCE, KEPT, { ...KEY, width: 96 }, ERROR, KIND, { ...BODY, kind: "wide mono minor" },
-  { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts }, FAILED,
+  attemptsColumn<FailedMessage>((row) => isSaga(queues, row.failedQueue)), FAILED,
 ];
 const GROUP_COLUMNS: Column<ErrorGroup>[] = [
   SOURCE, { ...ERROR, kind: "wide grow" }, KIND, { title: "Messages", width: 84, kind: "number", cell: (row) => number(row.count) }, { ...FAILED, title: "Last failed" },
@@ -49,11 +49,13 @@ function change({ hook }: Monitor, rows: Target[], action: "retry" | "discard") 
 function actionsOf(monitor: Monitor): [retry: Bulk<Target>, discard: Bulk<Target>] {
   return [{
     verb: "Retry", consequence: "A retried message returns to where it failed, ahead of the other messages there.",
+    leftOut: "Messages that can’t return, as when their conversation or queue is gone, are left out.",
     narrow: (rows) => returnable(monitor.hook, rows),
     run: async (rows) => outcomeOf("Retried", await change(monitor, rows, "retry"), rows.length,
       "A message can’t return if its conversation or queue is gone, if it is unreadable, or if it has left the error queue."),
   }, {
     verb: "Discard", consequence: "A discarded message is deleted. Its sender is not told, so a conversation that needs a reply goes on waiting. This can’t be undone.", isDestructive: true,
+    leftOut: "Stuck runs of sagas are left out. Abandon those in Sagas.",
     applies: (row) => !isSaga(monitor.snapshot?.queues ?? [], row.failedQueue),
     run: async (rows) => outcomeOf("Discarded", await change(monitor, rows, "discard"), rows.length, "A message that has changed meanwhile is left as it is."),
   }];
@@ -130,8 +132,8 @@ export function Errors() {
     <GoButton key={name} view="Pending" queue={name} state="failed">{`${counted(onHold, "message")} on hold in “${name}”`}</GoButton>
   ));
   const notes = holds.length > 0 && <div class="buttons">{holds}</div>;
-  return grouping === "cause" ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} actions={groupActions} searched="the columns except running times" empty={empty} notes={notes}>{filters}</Table> : (
-    <Table<FailedMessage> noun="failed message" source={messages} columns={COLUMNS} bulk={bulkFor(queue)} empty={empty} notes={notes}
+  return grouping === "cause" ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} queue={queue} actions={groupActions} searched="the columns except running times" empty={empty} notes={notes}>{filters}</Table> : (
+    <Table<FailedMessage> noun="failed message" source={messages} columns={columnsOf(queues)} queue={queue} bulk={bulkFor(queue)} empty={empty} notes={notes}
       actions={(row, whole) => (isSaga(queues, row.failedQueue)
         ? <RunLink saga={row.failedQueue} id={row.key} />
         : <><FailedButtons row={row} whole={whole} /><SourceLink row={row} /></>)}>

@@ -6,8 +6,9 @@ import { useInspection } from "../context.js";
 import { Badge, GoButton, useOrder, useQueueChoice, useSelect } from "../controls.js";
 import { conversationsOf, PAGE, type Side } from "../conversations.js";
 import { typeName } from "../format.js";
-import { BODY, type Column } from "../grid.js";
+import { attemptsColumn, BODY, type Column } from "../grid.js";
 import { FAILED_HEADER, type Monitor } from "../monitor.js";
+import { isSaga } from "../runs.js";
 import { Table, type LiveSource } from "../table.js";
 
 /** By `Message.status`. */
@@ -27,7 +28,7 @@ const columnsOf = (queue: string, monitor: Monitor): Column<Row>[] => [
   { title: "Type", width: 120, kind: "minor", cell: (row) => typeName(row.messageTypeName) },
   { title: "Key or handle", width: 120, kind: "mono extra", cell: (row) => <Id>{row.key ?? row.conversationHandle}</Id> },
   BODY,
-  { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts },
+  attemptsColumn<Row>(() => isSaga(monitor.snapshot?.queues ?? [], queue)),
   { title: "Retry", width: 100, kind: "number extra", cell: (row) => <Countdown until={row.retryAt} /> },
   { title: "Age", width: 80, kind: "number", cell: (row) => <Age since={row.messageEnqueueTime} /> },
 ];
@@ -72,7 +73,7 @@ export function Messages() {
   }, [queue, wanted, reverse]);
 
   return (
-    <Table noun="message" source={source} columns={columnsOf(queue, monitor)} empty={`“${queue}” has no ${wanted === "" ? "" : "such "}messages.`}
+    <Table noun="message" source={source} columns={columnsOf(queue, monitor)} queue={queue} empty={`“${queue}” has no ${wanted === "" ? "" : "such "}messages.`}
       actions={(row) => (FAILED_HEADER in row.headers
         ? <GoButton view="Errors" search={row.messageId} selected={row.conversationHandle + row.messageId}>Show in Errors</GoButton>
         : <GoButton view="Conversations" timeline={{ conversation: row.conversationHandle }} selected={row.messageId}>Show timeline</GoButton>)}>

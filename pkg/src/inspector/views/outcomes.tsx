@@ -73,6 +73,7 @@ export function Outcomes(): VNode {
     <Table
       noun="outcome"
       source={source}
+      queue={queue}
       columns={COLUMNS}
       empty={`There are no outcomes${key === "" ? "" : " with this key"}. Only a queue with keepOutcomes stores them.`}
     >

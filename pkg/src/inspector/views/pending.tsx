@@ -8,7 +8,7 @@ import { useInspection } from "../context.js";
 import { ActionButton, Badge, GoButton, RunLink, type Tone, useField, useQueueChoice, useSelect } from "../controls.js";
 import { EditButton } from "../edit.js";
 import { isSystemType, quotedId, shortId } from "../format.js";
-import { BODY, KEY, type Column } from "../grid.js";
+import { attemptsColumn, BODY, KEY, type Column } from "../grid.js";
 import { Running } from "../progress.js";
 import { returnable, useWhyNoReturn } from "../returnable.js";
 import { isSaga } from "../runs.js";
@@ -37,10 +37,10 @@ const STOPS_HANDLER =
 const CANCELS = `${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`;
 const ENDS_BACKOFF = "This also ends the queue’s back-off, and any pause that a server asked for.";
 
-const COLUMNS: Column<PendingMessage>[] = [
+const columnsOf = (hasRuns: boolean): Column<PendingMessage>[] => [
   KEY,
   { title: "State", width: 132, cell: badge },
-  { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts },
+  attemptsColumn<PendingMessage>(() => hasRuns),
   { title: "Reason", width: 300, kind: "wide minor", cell: reason },
   { title: "Due", width: 104, kind: "minor", cell: (row) => <Countdown until={row.dueAt} /> },
   { title: "Id", width: 96, kind: "mono extra", cell: (row) => <Id>{row.messageId}</Id> },
@@ -197,7 +197,9 @@ export function Pending(): VNode {
   const bulkRetry: Bulk<PendingMessage> = {
     verb: "Retry",
     applies: (row) => canRetry(row) || row.reason?.kind === "paused" || row.reason?.kind === "outage",
-    consequence: `Those are the ones that have failed or wait for a retry. They become ready. ${ENDS_BACKOFF}`,
+    consequence: `They become ready. ${ENDS_BACKOFF}`,
+    leftOut:
+      "Only messages that have failed or wait for a retry are retried, and only if they can return to their queue.",
     narrow: (rows) => returnable(monitor.hook, rows),
     async run(rows): Promise<string> {
       const count = await monitor.hook.changePending(queue, filter, idsOf(rows), "retry");
@@ -210,7 +212,8 @@ export function Pending(): VNode {
     verb: "Cancel",
     isDestructive: true,
     applies: isEnqueued,
-    consequence: `They are deleted. Messages of dialogs are left out. A series ends if its next occurrence is among them. ${CANCELS}`,
+    consequence: `They are deleted. A series ends if its next occurrence is among them. ${CANCELS}`,
+    leftOut: "Messages of dialogs are left out. A dialog’s timeline can end its conversation.",
     run: cancelAll,
   };
 
@@ -221,7 +224,8 @@ export function Pending(): VNode {
     <Table
       noun="pending message"
       source={source}
-      columns={COLUMNS}
+      columns={columnsOf(hasRuns)}
+      queue={queue}
       actions={(row, whole) =>
         hasRuns ? <RunLink saga={queue} id={row.key} /> : <PendingButtons queue={queue} row={row} whole={whole} />
       }

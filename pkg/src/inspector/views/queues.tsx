@@ -19,7 +19,7 @@ const COLUMNS: Column<Queue>[] = [
   { title: "Status", width: 108, cell: status },
   { title: "Queued", width: 76, kind: "number", cell: (queue) => number(queue.ready - queue.onHold) },
   { title: "Failed", width: 64, kind: "number", cell: ({ failed }) => alarming(failed) },
-  { title: "On hold", width: 76, kind: "number minor", cell: ({ onHold }) => alarming(onHold) },
+  { title: "Of which on hold", width: 120, kind: "number extra", cell: ({ onHold }) => alarming(onHold) },
   { title: "Retained", width: 96, kind: "number minor", cell: (queue) => (queue.isRetentionEnabled || queue.retained > 0 ? number(queue.retained) : "–") },
   { title: "Oldest", width: 96, kind: "number minor", cell: (queue) => <Age since={queue.oldestReady} /> },
   { title: "Running handlers", width: 124, kind: "number extra", cell: (queue) => number(queue.readers) },
@@ -44,7 +44,10 @@ export function Queues() {
     async *rows() {
       const failed = new Map<string, number>();
       for (const { failedQueue } of (await monitor.failures.read()).all) failed.set(failedQueue, (failed.get(failedQueue) ?? 0) + 1);
-      for (const queue of monitor.snapshot?.queues ?? []) yield { ...queue, failed: failed.get(queue.name) ?? 0 };
+      for (const queue of monitor.snapshot?.queues ?? []) {
+        const dependents = [...monitor.holds.in(queue.name).values()].filter(Boolean);
+        yield { ...queue, failed: (failed.get(queue.name) ?? 0) + dependents.length };
+      }
     },
     key: (queue) => queue.name,
   }), []);
@@ -74,5 +77,5 @@ export function Queues() {
     );
   }
 
-  return <Table noun="queue" source={source} columns={COLUMNS} actions={actions} empty="There are no queues." />;
+  return <Table noun="queue" source={source} columns={COLUMNS} actions={actions} searched="the columns except running times" empty="There are no queues." />;
 }

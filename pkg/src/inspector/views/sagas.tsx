@@ -101,7 +101,8 @@ export function Sagas(): VNode {
       columns={COLUMNS}
       actions={actions}
       onOpen={(row) => go(placeOf(row))}
-      searched="the columns except running times, and the start of each input"
+      queue={saga}
+      searched="the start of each input, and the other columns except running times"
       empty={`There are no ${state !== undefined || id !== "" ? "such " : ""}runs.`}
     >
       {idField}
