@@ -9,7 +9,7 @@ import { print } from "./print.js";
 
 const FIELD_LENGTH = 4_000;
 /** Fields that explain a problem come first, and get the full width. */
-const PROMINENT: Record<string, string> = { waitsFor: "Waits for", whyDropped: "Why it was dropped", outcome: "Outcome", exceptionMessage: "Error", error: "Error", lastError: "Last error", transmissionStatus: "Reason", stackTrace: "Stack trace" };
+const PROMINENT: Record<string, string> = { waitsFor: "Waits for", whyDropped: "Why it was dropped", outcome: "Outcome", doubt: "Why it is unknown", exceptionMessage: "Error", error: "Error", lastError: "Last error", transmissionStatus: "Reason", stackTrace: "Stack trace" };
 /** The first of these that a row has is its id. */
 const ID_FIELDS = ["messageId", "conversationId", "conversationGroupId"];
 

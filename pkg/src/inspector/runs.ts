@@ -1,5 +1,5 @@
 // The runs of sagas, and what each waits for.
-import type { QueueInfo, Run, RunEvent, RunState } from "../broker/index.js";
+import { isBrokerError, type QueueInfo, type Run, type RunEvent, type RunState } from "../broker/index.js";
 import type { RunName } from "./context.js";
 import type { Tone } from "./controls.js";
 import { conversationsOf, type Side } from "./conversations.js";
@@ -70,6 +70,22 @@ export async function stepsWith(
   return (await broker.select(saga, { key: id, messageType }).toArray()).map(({ headers }) => headers["Step"]);
 }
 
+/**
+ * The steps that had an undo when the run was started. The row of its start has a digit for each step.
+ * Undefined while the codec can't decode the input, which is that row's body.
+ */
+export async function stepsWithUndo({ broker }: Monitor, { saga, run }: InspectedRun): Promise<string[] | undefined> {
+  if (isBrokerError(run.input)) return undefined;
+  const start = await broker.select(saga, { key: run.id, messageType: "Started" }).first();
+  return run.steps.filter((_, index) => start?.headers["Undos"]?.[index] === "1");
+}
+
+/** An abandon quotes the run's `lastError`. After a cancel, that is the cancel's own text unless a call has failed since. */
+export function abandonQuotesCancel(run: Run): boolean {
+  const cancel = eventOf(run, "cancelled")?.error;
+  return typeof cancel === "string" && eventOf(run, "abandoned")?.error?.endsWith(cancel) === true;
+}
+
 async function inspected(monitor: Monitor, saga: string, run: Run, lane?: Side): Promise<InspectedRun> {
   const call = callOf(run);
   const mayBePastPivot = call !== undefined && run.cause === null && eventOf(run, "done") !== undefined;
@@ -124,7 +140,8 @@ export function waitOfRun(found: InspectedRun, monitor: Monitor): string {
   const { saga, run, call, isUnderWay, failure, timesOutAt } = found;
   if (run.state === "done") return "Every step is done.";
   if (run.state === "undone") return `It has compensated, because ${causeOf(run)}`;
-  if (run.endedAt !== null) return sentence(run.lastError ?? "");
+  if (run.endedAt !== null)
+    return abandonQuotesCancel(run) ? "It was cancelled, and then abandoned." : sentence(run.lastError ?? "");
   const what = call === undefined ? "its end" : `${call.isUndo ? "the undo of " : ""}${quoted(call.step)}`;
   const error = sentence(failure ?? "");
   if (run.state === "stuck") return `It is stuck at ${what}: ${error}`;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { resize } from "../support/browsers.mjs";
 import { inspect, inspectorTests, OFFERED, openShop, workOnTrips } from "../support/inspector.mjs";
-import { MARKUP, shows } from "../support/on-page.mjs";
+import { MARKUP, shows, until } from "../support/on-page.mjs";
 
 const { onPage } = inspectorTests();
 
@@ -38,7 +38,7 @@ onPage("runs are listed by urgency, drawn, and repaired while another tab works 
 
   await openRun(ui, "refund");
   const forward = ["Started", "flight: Done", "hotel: Done", "car: Done", "payment: Refused"];
-  await draws(ui, [...forward, "Undo car: Stuck", "Undo hotel: Not undone", "Undo flight: Not undone"]);
+  await draws(ui, [...forward, "Undo car: Stuck", "Undo hotel: No undo", "Undo flight: Not undone"]);
   await offers(ui, ".toolbar", ["Download", "Retry", "Abandon"]);
   await ui.select("car: Done");
   await ui.says(".body", /car-1/);
@@ -52,7 +52,7 @@ onPage("runs are listed by urgency, drawn, and repaired while another tab works 
   await ui.act("Cancel run", /slow/);
   const cancelled = ["Started", "flight: Done", "Cancelled"];
   const unreached = ["car: Not reached", "payment: Not reached"];
-  await draws(ui, [...cancelled, "hotel: Under way", ...unreached, "Undo flight: Not undone"]);
+  await draws(ui, [...cancelled, "hotel: Under way", ...unreached, "Undo hotel: No undo", "Undo flight: Not undone"]);
   await app.evaluate(() => globalThis.suppliers.answer());
   await draws(ui, [
     ...cancelled,
@@ -92,10 +92,76 @@ onPage(
     await ui.says(".label", /Undo car: Under way/);
     assert.deepEqual(await ui.places(), places);
     await ui.act("Abandon", /slow/);
-    await ui.says(".label", /Undo car: Outcome unknown\|Undo hotel: Not undone\|Undo flight: Not undone\|Abandoned$/);
+    await ui.says(".label", /Undo car: Outcome unknown\|Undo hotel: No undo\|Undo flight: Not undone\|Abandoned$/);
     assert.deepEqual(await ui.places(), places);
   },
 );
+
+onPage(
+  "a step that was cut off is in doubt after a cancel, and only stored undos are left to do",
+  async (app, open) => {
+    const name = await openShop(app);
+    await workOnTrips(app, ["hotel", "car"]);
+    await start(app, { cut: { car: "hang" } });
+    await until(app, () => globalThis.suppliers.answer !== undefined);
+    await app.evaluate(() => globalThis.broker.close());
+    const ui = await inspect(await open(), name);
+    await openRun(ui, "cut");
+    await ui.act("Cancel run", /cut/);
+    const forward = ["Started", "hotel: Done", "Cancelled", "car: Outcome unknown"];
+    const rows = [...forward, "Undo car: Not undone", "Undo hotel: No undo"];
+    await draws(ui, rows);
+    await ui.act("Abandon", /cut/);
+    await draws(ui, [...rows, "Abandoned"]);
+  },
+);
+
+onPage("an abandoned run shows a failure as its last error, but not a cancel", async (page) => {
+  await openShop(page);
+  await workOnTrips(page);
+  await start(page, { failed: { car: "fail", "undo flight": "refuse" } });
+  const cancelText = await page.evaluate(async () => {
+    const { trips } = globalThis;
+    await trips.stop();
+    await trips.start("idle", {});
+    await trips.cancel("idle");
+    const { lastError } = await trips.get("idle");
+    await trips.abandon("idle");
+    return lastError;
+  });
+  await workOnTrips(page);
+  await until(page, async () => (await globalThis.trips.get("failed")).retryAt !== null);
+  await page.evaluate(async () => {
+    const { trips } = globalThis;
+    await trips.cancel("failed");
+    await trips.result("failed");
+    await trips.abandon("failed");
+  });
+  const ui = await inspect(page);
+  await openRun(ui, "idle");
+  await ui.says(".label", /Abandoned$/);
+  assert.equal(await ui.text(".cause"), cancelText);
+  assert.ok(!(await ui.text(".wait")).includes(cancelText));
+  await openRun(ui, "failed");
+  await ui.says(".label", /Undo flight: Outcome unknown\|Abandoned$/);
+  await ui.says(".wait", /Sold out/);
+  await ui.says("[role=row]:last-child .cause", /Sold out/);
+});
+
+onPage("a run's attempts have no number, and Discard all counts the run that it leaves out", async (page) => {
+  await openShop(page);
+  await workOnTrips(page);
+  await start(page, { offline: { car: "fail" }, refund: STUCK });
+  await page.evaluate(() => globalThis.shop.fail(globalThis.broker, ["ada"]));
+  const ui = await inspect(page);
+  await ui.view("Pending");
+  await ui.set("[aria-label=Queue]", "trip");
+  await ui.hasRows(["State", "Attempts"], ["Retrying|–", "On hold|–"]);
+  await ui.view("Errors");
+  await ui.hasRows(["Source", "Attempts"], ["emails|1", "trip|–"]);
+  await ui.ask("Discard all");
+  assert.deepEqual((await ui.text("dialog h2")).match(/\d+/g), ["1", "2"]);
+});
 
 onPage("an id is whole if it fits, and else shows its last 8 characters, by which it is found", async (page) => {
   const ids = ["trip-2027-01-10-00001234", "trip-2027-01-10-00005678", "trip-to-rome"];
@@ -274,7 +340,9 @@ onPage("runs can be seen and abandoned while the codec is locked", async (page) 
     globalThis.isLocked = true;
   });
   const ui = await inspect(page);
-  await ui.view("Sagas");
+  await openRun(ui, "refund");
+  await ui.says(".label", /Undo car: Stuck$/);
+  await ui.click("#back");
   await ui.select("Stuck");
   await ui.says(".body", /codec/);
   await ui.act("Abandon", /refund/);

@@ -1,6 +1,6 @@
 // The rows of a run's timeline: its history, the call in hand, and the steps and undos that have no entry in the history.
 import type { Run, RunEvent } from "../../broker/index.js";
-import { eventOf, type InspectedRun, mayBeApplied } from "../runs.js";
+import { abandonQuotesCancel, eventOf, type InspectedRun, mayBeApplied } from "../runs.js";
 
 export type Status =
   | "Started"
@@ -49,6 +49,8 @@ interface Entry {
   /** When it has happened, or when it is tried again. */
   time: Date | null;
   error: string | null;
+  /** Why its outcome is unknown. */
+  doubt?: string;
   input?: unknown;
   result?: unknown;
 }
@@ -78,6 +80,8 @@ const PASSED_BY: Status[] = [
 ];
 /** Another row of the same step may follow these. A wait times out once more after each retry. */
 const INTERIM: Status[] = ["No answer", "Signalled", "Timed out"];
+const CUT_OFF = { doubt: "An attempt at this step may have been applied." };
+const UNRECORDED = { doubt: "An abandon does not record whether an attempt was made, or how it ended." };
 
 /** It stays the same when the call in hand gets its outcome. */
 export const keyOf = ({ step, isUndo, status, [POSITION]: { index } }: RunRow): string =>
@@ -93,11 +97,17 @@ function recorded({ results }: Run, { outcome, step, at, error }: RunEvent): Ent
   return entry(step, status, { isUndo: outcome === "undone", time: at, error, ...result });
 }
 
-function inHand({ run, call, isUnderWay, failure }: InspectedRun, step: string | null): Entry {
+/** A run that compensates stays at a step's `run` only if an attempt at that may have taken effect. */
+const isInDoubt = ({ run, call }: InspectedRun, step: string | null): boolean =>
+  run.cause !== null && call?.step === step && !call.isUndo;
+
+function inHand(inspected: InspectedRun, step: string | null): Entry {
+  const { run, call, isUnderWay, failure } = inspected;
   const rest = { isUndo: call?.isUndo === true, error: failure ?? null };
   if (run.state === "stuck") return entry(step, "Stuck", rest);
   if (run.waitingFor !== null) return entry(step, "Awaiting signal", rest);
   if (isUnderWay) return entry(step, "Under way", rest);
+  if (isInDoubt(inspected, step)) return entry(step, "Outcome unknown", { ...rest, ...CUT_OFF });
   return entry(step, run.retryAt === null ? "Waiting" : "Retrying", { ...rest, time: run.retryAt });
 }
 
@@ -117,39 +127,45 @@ function forward(inspected: InspectedRun, awaited: unknown[]): Entry[] {
     ...open.map((step) => {
       if (step === call?.step && !call.isUndo) return inHand(inspected, step);
       if (awaited.includes(step)) return entry(step, "No signal");
-      if (isAbandonedAt(run, step)) return entry(step, "Outcome unknown");
+      if (isAbandonedAt(run, step)) return entry(step, "Outcome unknown", UNRECORDED);
       return entry(step, step === turnedAt ? "Not done" : "Not reached");
     }),
   ];
 }
 
-function backward(inspected: InspectedRun): Entry[] {
+function backward(inspected: InspectedRun, undoable: string[] | undefined): Entry[] {
   const { run, call } = inspected;
   if (run.cause === null) return [];
-  const applied = run.steps.filter((step) => mayBeApplied(run, step));
-  const next = run.steps.indexOf(run.step ?? "");
-  return applied.reverse().map((step) => {
+  const applied = run.steps.filter(
+    (step) => mayBeApplied(run, step) || isInDoubt(inspected, step) || isAbandonedAt(run, step),
+  );
+  const next = run.steps.indexOf(eventOf(run, "abandoned")?.step ?? run.step ?? "");
+  return applied.reverse().flatMap((step) => {
     const undone = run.history.find((event) => event.step === step && event.outcome === "undone");
     if (undone !== undefined) return recorded(run, undone);
     if (step === call?.step && call.isUndo) return inHand(inspected, step);
-    if (isAbandonedAt(run, step)) return entry(step, "Outcome unknown", { isUndo: true });
-    return entry(step, run.steps.indexOf(step) > next ? "No undo" : "Not undone", { isUndo: true });
+    if (isAbandonedAt(run, step) && mayBeApplied(run, step))
+      return entry(step, "Outcome unknown", { isUndo: true, ...UNRECORDED });
+    if (undoable === undefined) return [];
+    const isLeft = undoable.includes(step) && run.steps.indexOf(step) <= next;
+    return entry(step, isLeft ? "Not undone" : "No undo", { isUndo: true });
   });
 }
 
 function end(inspected: InspectedRun): Entry[] {
   const { run, call } = inspected;
   const abandoned = eventOf(run, "abandoned");
-  const last = abandoned ? [entry(null, "Abandoned", { time: abandoned.at, error: abandoned.error })] : [];
+  const error = abandonQuotesCancel(run) ? null : (abandoned?.error ?? null);
+  const last = abandoned ? [entry(null, "Abandoned", { time: abandoned.at, error })] : [];
   if (run.endedAt === null) return call === undefined ? [...last, inHand(inspected, null)] : [];
   return abandoned ? last : [entry(null, "Ended", { time: run.endedAt })];
 }
 
-/** `awaited` has the steps at which the run has begun to wait. */
-export function rowsOf(inspected: InspectedRun, awaited: unknown[]): RunRow[] {
+/** `awaited` has the steps at which the run has begun to wait, and `undoable` those that have an undo, if that is known. */
+export function rowsOf(inspected: InspectedRun, awaited: unknown[], undoable: string[] | undefined): RunRow[] {
   const { run } = inspected;
   const start = entry(null, "Started", { time: run.startedAt, input: run.input });
-  const entries = [start, ...forward(inspected, awaited), ...backward(inspected), ...end(inspected)];
+  const entries = [start, ...forward(inspected, awaited), ...backward(inspected, undoable), ...end(inspected)];
   const isOnPath = entries.map(({ status }) => !PASSED_BY.includes(status));
   const last = isOnPath.lastIndexOf(true);
   let current = 0;

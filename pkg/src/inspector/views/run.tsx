@@ -7,7 +7,17 @@ import { CopyButton } from "../details.js";
 import { parsed } from "../edit.js";
 import { clipped, clockTime, quoted, quotedId } from "../format.js";
 import type { Column } from "../grid.js";
-import { canTurn, findRun, type InspectedRun, RUN_STATES, stepsWith, toneOf, UNENDED, waitOfRun } from "../runs.js";
+import {
+  canTurn,
+  findRun,
+  type InspectedRun,
+  RUN_STATES,
+  stepsWith,
+  stepsWithUndo,
+  toneOf,
+  UNENDED,
+  waitOfRun,
+} from "../runs.js";
 import { type LiveSource, Table } from "../table.js";
 import { TIME } from "../timeline/diagram.js";
 import { RUN_ROW_HEIGHT, runMark } from "../timeline/run-diagram.js";
@@ -23,7 +33,8 @@ function columnsFor(steps: string[]): Column<RunRow>[] {
       title: "Input, result or error",
       width: 180,
       kind: "summary wide grow mono minor",
-      cell: ({ error }, preview) => (error === null ? preview : <span class="cause">{clipped(error, 300)}</span>),
+      cell: ({ error, doubt }, preview) =>
+        error === null ? (doubt ?? preview) : <span class="cause">{clipped(error, 300)}</span>,
     },
   ];
 }
@@ -102,7 +113,12 @@ export function RunTimeline({ saga, id }: RunName): VNode {
       async *rows(): AsyncGenerator<RunRow> {
         const current = await findRun(monitor, { saga, id });
         setFound(current);
-        if (current !== undefined) yield* rowsOf(current, await stepsWith(monitor, { saga, id }, "Waiting"));
+        if (current === undefined) return;
+        yield* rowsOf(
+          current,
+          await stepsWith(monitor, { saga, id }, "Waiting"),
+          await stepsWithUndo(monitor, current),
+        );
       },
       key: keyOf,
     }),
@@ -135,7 +151,7 @@ export function RunTimeline({ saga, id }: RunName): VNode {
         </div>
       </div>
       <Table
-        noun="event"
+        noun="timeline row"
         source={source}
         columns={columnsFor(run?.steps ?? [])}
         rowHeight={RUN_ROW_HEIGHT}
