@@ -80,12 +80,6 @@ export async function stepsWithUndo({ broker }: Monitor, { saga, run }: Inspecte
   return run.steps.filter((_, index) => start?.headers["Undos"]?.[index] === "1");
 }
 
-/** An abandon quotes the run's `lastError`. After a cancel, that is the cancel's own text unless a call has failed since. */
-export function abandonQuotesCancel(run: Run): boolean {
-  const cancel = eventOf(run, "cancelled")?.error;
-  return typeof cancel === "string" && eventOf(run, "abandoned")?.error?.endsWith(cancel) === true;
-}
-
 async function inspected(monitor: Monitor, saga: string, run: Run, lane?: Side): Promise<InspectedRun> {
   const call = callOf(run);
   const mayBePastPivot = call !== undefined && run.cause === null && eventOf(run, "done") !== undefined;
@@ -140,8 +134,7 @@ export function waitOfRun(found: InspectedRun, monitor: Monitor): string {
   const { saga, run, call, isUnderWay, failure, timesOutAt } = found;
   if (run.state === "done") return "Every step is done.";
   if (run.state === "undone") return `It has compensated, because ${causeOf(run)}`;
-  if (run.endedAt !== null)
-    return abandonQuotesCancel(run) ? "It was cancelled, and then abandoned." : sentence(run.lastError ?? "");
+  if (run.endedAt !== null) return sentence(run.lastError ?? "");
   const what = call === undefined ? "its end" : `${call.isUndo ? "the undo of " : ""}${quoted(call.step)}`;
   const error = sentence(failure ?? "");
   if (run.state === "stuck") return `It is stuck at ${what}: ${error}`;

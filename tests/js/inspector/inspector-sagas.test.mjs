@@ -116,38 +116,6 @@ onPage(
   },
 );
 
-onPage("an abandoned run shows a failure as its last error, but not a cancel", async (page) => {
-  await openShop(page);
-  await workOnTrips(page);
-  await start(page, { failed: { car: "fail", "undo flight": "refuse" } });
-  const cancelText = await page.evaluate(async () => {
-    const { trips } = globalThis;
-    await trips.stop();
-    await trips.start("idle", {});
-    await trips.cancel("idle");
-    const { lastError } = await trips.get("idle");
-    await trips.abandon("idle");
-    return lastError;
-  });
-  await workOnTrips(page);
-  await until(page, async () => (await globalThis.trips.get("failed")).retryAt !== null);
-  await page.evaluate(async () => {
-    const { trips } = globalThis;
-    await trips.cancel("failed");
-    await trips.result("failed");
-    await trips.abandon("failed");
-  });
-  const ui = await inspect(page);
-  await openRun(ui, "idle");
-  await ui.says(".label", /Abandoned$/);
-  assert.equal(await ui.text(".cause"), cancelText);
-  assert.ok(!(await ui.text(".wait")).includes(cancelText));
-  await openRun(ui, "failed");
-  await ui.says(".label", /Undo flight: Outcome unknown\|Abandoned$/);
-  await ui.says(".wait", /Sold out/);
-  await ui.says("[role=row]:last-child .cause", /Sold out/);
-});
-
 onPage("a run's attempts have no number, and Discard all counts the run that it leaves out", async (page) => {
   await openShop(page);
   await workOnTrips(page);

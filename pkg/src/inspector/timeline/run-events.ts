@@ -1,6 +1,6 @@
 // The rows of a run's timeline: its history, the call in hand, and the steps and undos that have no entry in the history.
 import type { Run, RunEvent } from "../../broker/index.js";
-import { abandonQuotesCancel, eventOf, type InspectedRun, mayBeApplied } from "../runs.js";
+import { eventOf, type InspectedRun, mayBeApplied } from "../runs.js";
 
 export type Status =
   | "Started"
@@ -155,8 +155,7 @@ function backward(inspected: InspectedRun, undoable: string[] | undefined): Entr
 function end(inspected: InspectedRun): Entry[] {
   const { run, call } = inspected;
   const abandoned = eventOf(run, "abandoned");
-  const error = abandonQuotesCancel(run) ? null : (abandoned?.error ?? null);
-  const last = abandoned ? [entry(null, "Abandoned", { time: abandoned.at, error })] : [];
+  const last = abandoned ? [entry(null, "Abandoned", { time: abandoned.at, error: abandoned.error })] : [];
   if (run.endedAt === null) return call === undefined ? [...last, inHand(inspected, null)] : [];
   return abandoned ? last : [entry(null, "Ended", { time: run.endedAt })];
 }
