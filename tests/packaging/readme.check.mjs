@@ -142,7 +142,7 @@ test("every example's commands are typed here, or by its own test", () => {
 });
 
 test("every make command of a README has its target, and its FILES exist", () => {
-  const folders = { "test-js": "js/*", "test-packaging": "packaging", "test-integrations": "integrations" };
+  const folders = { "test-js": "js/**", "test-packaging": "packaging", "test-integrations": "integrations" };
   const makefile = read("Makefile");
   for (const file of readmes) {
     for (const [command, target, rest] of read(file).matchAll(/(?<=^|`)make ([a-z-]+)([^`#\n]*)/gm)) {
