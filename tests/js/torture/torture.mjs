@@ -233,6 +233,8 @@ export class Torture {
     for (const page of pages) page.willReconnect = true;
     for (const context of this.#working) context.mayFail = true;
     kill(pid);
+    // After a burst the senders pause, but only their jobs show that a tab has recovered.
+    this.#quiet?.resolve();
     await this.#until("the pages to reconnect", () => pages.every(({ willReconnect }) => !willReconnect));
     for (const tab of this.#contexts.living("tab")) {
       const beforeTheKill = tab.accepted + SENDERS.length;
