@@ -147,11 +147,9 @@ impl Random {
             removed.result(archive)
         });
         let open = &mut self.open[number];
-        // The lock comes before the look at the state.
-        if expected != Err(ErrorCode::GroupLocked) {
-            open.locks.extend(group);
-        }
+        // A call that fails keeps no lock.
         if expected.is_ok() {
+            open.locks.extend(group);
             open.note(&end.clone(), Done::End(end, ending));
         }
         agree(ended.map(|ended| (ended.discarded, ended.archived)), expected);
@@ -170,10 +168,8 @@ impl Random {
             _ => self.open[number].view.timer(&end, name, at, &body),
         };
         let open = &mut self.open[number];
-        if expected != Err(ErrorCode::GroupLocked) {
-            open.locks.extend(group);
-        }
         if let Ok(is_changed) = expected {
+            open.locks.extend(group);
             let done = Done::Timer(end.clone(), name, at, body);
             if is_changed { open.note(&end, done) } else { open.done.push(done) }
         }
