@@ -205,7 +205,7 @@ impl Pass<'_> {
         let progress = &mut *self.progress;
         let mut batch = Vec::new();
         let mut keys = Vec::new();
-        while let Some(next) = progress.page.front().filter(|next| batch.is_empty() || next.staged_at <= until) {
+        while let Some(next) = progress.page.front().filter(|next| next.staged_at <= until) {
             if next.key > last_key || self.relay.is_after_a_call(next.id) {
                 progress.page.clear();
                 progress.is_cut = true;
