@@ -17,6 +17,8 @@ const SENDERS = ["a", "b"];
 const PATIENCE = 240_000;
 /** For a service worker to start, before it has opened a broker. */
 const WORKER_START = 30_000;
+/** For a reader to take messages of one backlog ahead. */
+const BURST = 20_000;
 
 export class Torture {
   ledger = new Ledger();
@@ -191,12 +193,17 @@ export class Torture {
   async #beginBurst() {
     this.#quiet = Promise.withResolvers();
     const [tab] = this.#contexts.living("tab");
-    await this.#awaitEmptyBacklog(tab);
     let isAhead = false;
-    for (const context of this.#working) context.call("nextAhead").then(() => { isAhead = true; });
-    const job = this.ledger.add(tab.name, "burst");
-    job.outcome = (await this.#ask(tab, "perform", job.body)).outcome;
-    await this.#until("a reader to take messages ahead", () => isAhead);
+    let nextBurst = 0;
+    await this.#until("a reader to take messages ahead", async () => {
+      if (isAhead || Date.now() < nextBurst) return isAhead;
+      // On a busy machine no call is quick, so a reader may handle a whole backlog one by one.
+      await this.#awaitEmptyBacklog(tab);
+      for (const context of this.#working) context.call("nextAhead").then(() => { isAhead = true; });
+      const job = this.ledger.add(tab.name, "burst");
+      job.outcome = (await this.#ask(tab, "perform", job.body)).outcome;
+      nextBurst = Date.now() + BURST;
+    });
   }
 
   /** One working relay would empty the staging store, so each is asked for a pass of its own. */
