@@ -2,7 +2,7 @@
 import { isEqual } from "es-toolkit";
 import { packBlobs, unpack } from "../body/blobs.js";
 import { places, root } from "../../shared/body/walk.js";
-import { invalid } from "../../shared/errors.js";
+import { invalid, isBrokerError, shown } from "../../shared/errors.js";
 import { tagOf } from "../../shared/tag.js";
 import type { Core } from "./core.js";
 
@@ -14,7 +14,13 @@ export interface StoredInput {
 
 /** Rejects with InvalidArgument if the two differ. */
 export async function checkSameInput(core: Core, id: string, given: StoredInput, stored: StoredInput): Promise<void> {
-  if (isEqual(await comparable(core, id, given), await comparable(core, id, stored))) return;
+  try {
+    if (isEqual(await comparable(core, id, given), await comparable(core, id, stored))) return;
+  } catch (error) {
+    // A codec may decode to anything.
+    if (isBrokerError(error)) throw error;
+    throw invalid("input", `can't be compared with that of the existing run "${id}": ${shown(error).message}`);
+  }
   throw invalid("input", `differs from that of the existing run "${id}". Use a new id for other input`);
 }
 
