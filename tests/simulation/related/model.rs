@@ -353,7 +353,8 @@ impl Model {
         let inherited: Vec<_> = awaited.filter_map(|id| self.find(*id)).filter(|other| is_left(other)).collect();
         let mut next = self.clone();
         old.iter().for_each(|id| _ = next.end(*id, Fate::Replaced(call.ids[0])));
-        for running in next.messages.iter_mut().filter(|it| it.matches(&filter)) {
+        // One that is cancelled already stays so.
+        for running in next.messages.iter_mut().filter(|it| it.matches(&filter) && !it.is_cancelled) {
             running.replaced = Some((call.ids[0], call.ids.clone()));
             next.dedupe.retain(|_, holder| *holder != running.id);
         }
