@@ -69,7 +69,7 @@ fn of_message(
         ("body", message.body.value.value()),
         ("options", Value::object(given.into_iter().flatten().collect())),
     ]);
-    Ok(record::write(format, message.id, staging_time(0.0), fields))
+    Ok(record::write(format, message.id, staging_time(), fields))
 }
 
 /// The relay's hook. A body that only JavaScript can check or read stays staged.

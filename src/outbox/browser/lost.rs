@@ -63,7 +63,7 @@ pub(super) async fn replace(core: &Core, source: &Source, doubt: &mut Doubt) -> 
         }
         // The notice has an id, so it reaches the error queue exactly once.
         let fields = vec![("queue", "".into()), ("body", NOTICE.into()), ("isForeign", true.into())];
-        let notice = record::write(PLAIN, core.host.ids.uuid(), record::staging_time(0.0), fields);
+        let notice = record::write(PLAIN, core.host.ids.uuid(), record::staging_time(), fields);
         let replace = async |access: &Access| {
             // Another relay may have been first.
             if !access.result(access.store.get_key(&key.0)).await?.is_undefined() {

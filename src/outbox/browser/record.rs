@@ -25,20 +25,25 @@ const CHECKED: u32 = 4;
 pub(crate) const SEND: u32 = 5;
 
 /// Epoch milliseconds. The fraction orders the records and cancels of one millisecond, also with JavaScript's.
-pub(crate) fn staging_time(step: f64) -> Instant {
+fn next_time(start: f64, step: f64) -> Instant {
     let global = js_sys::global();
     let name = Symbol::for_(CHANNEL);
     let now = Date::now();
     let last = Reflect::get(&global, &name).ok().and_then(|last| last.as_f64());
-    let time = last.filter(|last| last.floor() == now).unwrap_or(now) + step;
+    let time = last.filter(|last| last.floor() == now).unwrap_or(now).max(now + start) + step;
     // If the global object is frozen, only the order within a millisecond is lost.
     let _ = Reflect::set(&global, &name, &time.into());
     time
 }
 
+/// It is in the second half of the millisecond, so that another context's cancel of that millisecond spares the record.
+pub(crate) fn staging_time() -> Instant {
+    next_time(0.5, 0.0)
+}
+
 /// Later than every record so far, and not later than the next.
 pub(crate) fn cancel_time() -> Instant {
-    staging_time(1.0 / 2_048.0)
+    next_time(0.0, 1.0 / 2_048.0)
 }
 
 /// The value for a staging store.

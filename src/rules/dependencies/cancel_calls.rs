@@ -46,7 +46,8 @@ impl Calls {
         let filters = [(None, None), (key, None), (None, Some(&*id)), (key, Some(&*id))];
         let own = filters.map(|(key, id)| filter_hash(key, id));
         let future = work.context.future_cancels.borrow();
-        let was_future = |call: &Call| future.iter().any(|(known, seen_at)| known == call && staged_at <= *seen_at);
+        let was_future =
+            |call: &Call| future.iter().any(|(known, seen_at)| known == call && staged_at.floor() <= *seen_at);
         self.in_force().find(|call| own.contains(&call.0) && is_later(work, call.1, staged_at) && !was_future(call))
     }
 

@@ -69,7 +69,7 @@ pub(super) fn current(work: &mut Work<'_>, key: Key) -> VerbResult<Option<Value>
 
 /// Whether a cancel came after the staging. If only the cancel lies in the future, the clock was set back between the two.
 pub(super) fn is_later(work: &Work<'_>, at: Instant, staged_at: Instant) -> bool {
-    at > staged_at && !(staged_at..at.floor()).contains(&now(work))
+    at > staged_at && !(staged_at.floor()..at.floor()).contains(&now(work))
 }
 
 /// FNV-1a. The hasher of the standard library may change between releases.

@@ -57,11 +57,11 @@ export interface StagedValue {
 }
 
 /** Epoch milliseconds. The fraction orders the records and cancels of one millisecond in this context. It is kept in a global, because the entries are bundled apart. */
-function stagingTime(step = 0): number {
+function nextTime(start: number, step: number): number {
   const shared = globalThis as { [STAGING_TIME]?: number };
   const now = Date.now();
   const last = shared[STAGING_TIME] as number;
-  shared[STAGING_TIME] = (Math.floor(last) === now ? last : now) + step;
+  shared[STAGING_TIME] = Math.max(Math.floor(last) === now ? last : now, now + start) + step;
   return shared[STAGING_TIME];
 }
 
@@ -75,8 +75,11 @@ export function stagingObservers(): Set<StagingObserver> {
   return shared[STAGING_OBSERVERS];
 }
 
+/** The time of a record. It is in the second half of the millisecond, so that another context's cancel of that millisecond spares the record. */
+const stagingTime = (): number => nextTime(0.5, 0);
+
 /** The time of a cancel: later than that of every record so far, and not later than that of the next. */
-export const cancelTime = (): number => stagingTime(1 / 2_048);
+export const cancelTime = (): number => nextTime(0, 1 / 2_048);
 
 export function stagedValue(queue: string, body: unknown, options: Record<string, unknown> | undefined): StagedValue {
   return {

@@ -208,3 +208,26 @@ inStagingPage("a relay that starts later drops what was staged before a cancel, 
     h.equal((await next.pending("children").first()).state, left.includes("other") ? "ready" : "failed");
   }
 });
+
+withPages("a cancel spares what another tab stages after it in the same millisecond", 2, async ([one, other]) => {
+  const now = Date.now();
+  const cancel = withStaging(async (h, _, t, now) => {
+    h.patch(Date, "now", () => () => now);
+    h.state.broker = await t.openWith();
+    await h.state.broker.cancel("mail", { key: 1 });
+  });
+  const stage = withStaging(async (h, _, t, now) => {
+    h.patch(Date, "now", () => () => now);
+    const app = new t.App();
+    await app.stage(["later"], "mail", { key: 1 });
+    return app.source;
+  });
+  await one.step(cancel, now);
+  await one.run(
+    withStaging(async (h, _, t, source) => {
+      await t.relayOnce(h.state.broker, source);
+      h.equal(await t.bodiesIn(h.state.broker), ["later"]);
+    }),
+    await other.step(stage, now),
+  );
+});
