@@ -71,12 +71,20 @@ impl Relay {
                 }
             }
         }
-        let takes_part = |state: &&mut State| state.last_key.is_some() && (has_calls || !state.is_stopped());
-        let mut active: Vec<&mut State> = states.iter_mut().filter(takes_part).collect_vec();
+        let mut active = states.iter_mut().filter(|state| state.last_key.is_some()).collect_vec();
+        let mut stopped = active.extract_if(.., |state| !has_calls && state.is_stopped()).collect_vec();
         for state in &mut active {
             state.pass(self).begin(is_thorough);
         }
-        while !self.merge(&mut active, is_thorough).await {}
+        while !self.merge(&mut active, is_thorough).await {
+            // A record must not overtake an earlier one of a stopped source.
+            if active.iter().any(|state| state.progress.head().is_some()) {
+                while let Some(state) = stopped.pop() {
+                    state.pass(self).begin(is_thorough);
+                    active.push(state);
+                }
+            }
+        }
         let mut blocked = Blocked::new();
         for state in &mut active {
             blocked.extend(state.progress.blocked.iter().cloned());
@@ -151,7 +159,7 @@ impl State {
         Pass { relay, source: &self.source, progress: &mut self.progress }
     }
 
-    /// The application has stopped its relays, so only calls move its records.
+    /// The application has stopped its relays, so only calls and the records of other sources move its records.
     fn is_stopped(&self) -> bool {
         self.source.relays.get() == Some(0) && !self.is_of_leaving
     }

@@ -28,6 +28,6 @@ export const PINNED = {
     1587, 1630, 2021, 2089, 2127, 2348, 2355, 2453, 3061, 3586, 4213, 5892, 6537, 6950, 8460, 11153, 12510, 12559,
     16012, 18859,
   ],
-  // A cancel behind a body that waits for room, and an earlier message of its key in the other store.
-  staging: [178362953],
+  // Records of one key in two stores: behind a body that waits for room, or in a store whose relay has stopped.
+  staging: [1253, 1393, 1397, 1545, 1581],
 };

@@ -49,6 +49,8 @@ export class StagingWorld extends BaseWorld {
     await this.#relayOnce(user.broker, SOURCE);
     const users = [user, await this.#open("a second tab")];
     const outbox = await user.tab.api.openOutbox("field");
+    // Tabs that are open already learn of a new store by a broadcast.
+    await clock.sleep(100);
     for (let round = 1; round <= ROUNDS; round += 1) {
       this.#hasRoom = chance.odds(round === ROUNDS ? 1 : 0.2);
       this.log(`round ${round}, ${this.#hasRoom ? "with" : "without"} room`);
@@ -119,7 +121,11 @@ export class StagingWorld extends BaseWorld {
     this.#model.push(message);
     const call = [QUEUE, name.padEnd(isLarge ? 70_000 : 0), { key, replace, after }];
     if (way === "stage") return this.#commit((store) => api.stage(store, ...call));
-    return (way === "outbox" ? outbox : broker).enqueue(...call);
+    if (way === "enqueue") return broker.enqueue(...call);
+    // Only the clock orders the records of two stores, and tabs share none that is finer than a millisecond.
+    await this.clock.sleep(1);
+    await outbox.enqueue(...call);
+    await this.clock.sleep(1);
   };
 
   /** @type {(key: string) => Expected[]} Returns the messages that waited for a removed one. */

@@ -60,7 +60,7 @@ export interface Relay extends AsyncDisposable {
    * Rejects with the cause if a message or its body has to stay staged, or with Closed. InvalidArgument: the database has no such store with auto-increment keys.
    */
   idle(): Promise<void>;
-  /** From now on, this broker moves the store's records only when one of its calls needs them. */
+  /** From now on, this broker moves the store's records only when one of its calls needs them, or to keep their order with those of another store. */
   stop(): Promise<void>;
   /** Resolves when stopped. Rejects with Closed when the broker closes first. */
   readonly done: Promise<void>;
