@@ -20,7 +20,7 @@ const STORAGES = ["BROWSER=chromium", "BROWSER=firefox", "BROWSER=webkit", "BROW
 
 /** @type {(count: number) => string} */
 const faults = (count) => {
-  const names = Array.from({ length: count }, () => RegExp.escape(anyOf(Object.keys(SCENARIOS))));
+  const names = Array.from({ length: count }, () => anyOf(Object.keys(SCENARIOS)).replaceAll("'", "."));
   return `SCENARIO='^(${names.join("|")})$' make test-js BROWSER=${anyOf(["chromium", "firefox"])} FILES=fault-matrix`;
 };
 
