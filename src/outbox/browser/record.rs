@@ -36,7 +36,7 @@ fn next_time(start: f64, step: f64) -> Instant {
     time
 }
 
-/// It is in the second half of the millisecond, so that another context's cancel of that millisecond spares the record.
+/// A record's time, in the second half of the millisecond: see `stagingTime` in `pkg/src/broker/util/staged.ts`.
 pub(crate) fn staging_time() -> Instant {
     next_time(0.5, 0.0)
 }

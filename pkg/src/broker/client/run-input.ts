@@ -17,8 +17,8 @@ export async function checkSameInput(core: Core, id: string, given: StoredInput,
   try {
     if (isEqual(await comparable(core, id, given), await comparable(core, id, stored))) return;
   } catch (error) {
-    // A codec may decode to anything.
     if (isBrokerError(error)) throw error;
+    // A codec may decode to a value that can't be read.
     throw invalid("input", `can't be compared with that of the existing run "${id}": ${shown(error).message}`);
   }
   throw invalid("input", `differs from that of the existing run "${id}". Use a new id for other input`);

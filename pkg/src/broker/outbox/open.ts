@@ -40,7 +40,8 @@ function refuse(cause: unknown): never {
 
 /**
  * Opens the staging store of the broker `name`, for pages without a database of their own. Once a message is stored, every call of that broker finds it
- * as if it had been enqueued. `deleteBroker(name)` closes and deletes the store.
+ * as if it had been enqueued. The very first call tells open tabs of the store by a broadcast, and they find its messages once that has arrived.
+ * `deleteBroker(name)` closes and deletes the store.
  *
  * Errors: InvalidArgument, StorageUnavailable, VersionTooNew.
  * @typeParam D The broker's definitions, as in `openOutbox<typeof shop>("shop")`.

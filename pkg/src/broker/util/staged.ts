@@ -75,7 +75,7 @@ export function stagingObservers(): Set<StagingObserver> {
   return shared[STAGING_OBSERVERS];
 }
 
-/** The time of a record. It is in the second half of the millisecond, so that another context's cancel of that millisecond spares the record. */
+/** The time of a record. It is in the second half of the millisecond, so a cancel in another context spares it, unless that context has also staged then. */
 const stagingTime = (): number => nextTime(0.5, 0);
 
 /** The time of a cancel: later than that of every record so far, and not later than that of the next. */
