@@ -51,7 +51,10 @@ impl Verb for Expire {
         let Some(lane) = work.conversation(id.conversation)? else { return Ok(()) };
         let in_flight = removal::in_flight(&lane, id.role, |group| Ok(is_locked || work.try_lock(group)?))?;
         if lane.side(id.role).is_some_and(|side| side.is_replaced(row)) {
-            return if in_flight == InFlight::default() { replaced::end_all(work, &lane) } else { Ok(()) };
+            if in_flight == InFlight::default() {
+                replaced::end_all(work, &lane)?;
+            }
+            return Ok(());
         }
         let (Class::Received, number) = row else { return Ok(()) };
         let found = scan(work, &lane, id, (number, in_flight.received), true)?;

@@ -211,7 +211,7 @@ impl Recover {
             lane::announce_result(work, &conversation)?;
         }
         work.save(conversation.clone());
-        if is_replaced && replaced::end(work, &conversation)? {
+        if is_replaced && replaced::end(work, &conversation, row)? {
             return Ok(nothing);
         }
 

@@ -81,8 +81,8 @@ pub(crate) fn end_abandoned(work: &mut Work<'_>, number: u64) -> VerbResult<()> 
     Ok(())
 }
 
-/// Removes the replaced and the cancelled rows of a lane.
-pub(crate) fn end_all(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<()> {
+/// Removes the cancelled and the replaced rows of a lane. Returns whether replaced ones have gone.
+pub(crate) fn end_all(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
     let rows = cancelled(lane);
     for together in rows.chunk_by(|one, next| *next == (one.0, one.1 + 1)) {
         if let Some((first, last)) = together.first().zip(together.last()) {
@@ -90,17 +90,16 @@ pub(crate) fn end_all(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<()
         }
     }
     let lane = work.require_conversation(lane.number)?;
-    end_replaced(work, &lane).map(drop)
+    end_replaced(work, &lane)
 }
 
-/// Removes the lane's first message if it is cancelled, and otherwise the replaced ones. Returns whether it has gone.
-/// Later cancelled rows stay, because the attempt at them may have succeeded.
-pub(crate) fn end(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
-    let first = lane.side(ROLE).map(EndpointRecord::first_message);
-    match first.filter(|first| cancelled(lane).contains(first)) {
-        Some((class, number)) => cancel(work, lane, class, number..number + 1).map(|()| true),
-        None => end_replaced(work, lane),
+/// Removes a row if it is cancelled, and otherwise the replaced ones. Returns whether it has gone.
+/// Other cancelled rows stay, because the attempt at them may have succeeded, unless they go with the replaced ones.
+pub(crate) fn end(work: &mut Work<'_>, lane: &Conversation, (class, number): (Class, u64)) -> VerbResult<bool> {
+    if cancelled(lane).contains(&(class, number)) {
+        return cancel(work, lane, class, number..number + 1).map(|()| true);
     }
+    Ok(of(lane).is_some() && end_all(work, lane)?)
 }
 
 fn cancelled(lane: &Conversation) -> Vec<(Class, u64)> {

@@ -261,7 +261,7 @@ impl Candidate {
             return Ok(false);
         }
         let Some(conversation) = work.conversation(number)? else { return Ok(false) };
-        if replaced::end(work, &conversation)? {
+        if replaced::end(work, &conversation, conversation.require_side(ROLE)?.first_message())? {
             return Ok(false);
         }
         let Some((target, role)) = source(work, &failed)? else {

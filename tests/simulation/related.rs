@@ -36,7 +36,7 @@ fn dependents_wait_and_each_message_has_one_final_outcome() {
 /// Add each seed that fails.
 #[test]
 fn pinned_seeds_agree_with_the_model() {
-    for seed in [224, 877, 82_397_729] {
+    for seed in [224, 877, 5_021, 82_397_729, 189_474_937] {
         if let Err(Violation { kind, text }) = run(seed, None, false) {
             panic!("{kind:?} in seed {seed}: {text}");
         }

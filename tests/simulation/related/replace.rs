@@ -31,8 +31,9 @@ impl Model {
             if !is_abandoned || self.choose() {
                 let is_it =
                     |it: &Message| it.lane == lane && it.is_abandoned == is_abandoned && it.place != Place::Running;
-                self.cancel(&self.ids(|it| it.is_cancelled && is_it(it)));
+                // First, because a replacement no longer waits for its own key, so a cancel there does not hold it.
                 self.end_replaced_in(lane);
+                self.cancel(&self.ids(|it| it.is_cancelled && is_it(it)));
             }
         }
     }
