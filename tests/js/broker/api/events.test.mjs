@@ -30,6 +30,8 @@ withPages("d36: every broker of the origin hears of every commit, in its own pag
     });
     const handles = await broker.transaction(async (tx) => {
       const [message] = await tx.receive("kitchen");
+      // Only a slow transaction is announced, so this one always is.
+      await h.until(() => h.state.heard.every(({ changed }) => changed.length === 3), "the news that it is running");
       await tx.send(message, "Confirm");
       await tx.endConversation(message);
       return [dialog.handle, message.conversationHandle];
@@ -41,9 +43,10 @@ withPages("d36: every broker of the origin hears of every commit, in its own pag
   const [[there], here] = [await left.step(heard), await right.step(heard)];
   assert.deepEqual(here[0], here[1], "two brokers of one page hear the same");
   const [own] = here;
-  assert.equal(own.changed.length, 4, "BEGIN, three SENDs in one, the answer, ALTER QUEUE");
-  assert.deepEqual(own.changed[2], { queues: own.changed[2].queues, conversations: true, delayed: false, transmission: false, archive: true });
-  assert.deepEqual([...own.changed[2].queues].sort(), ["counter", "kitchen"]);
+  assert.equal(own.changed.length, 5, "BEGIN, three SENDs in one, the running RECEIVE, the answer, ALTER QUEUE");
+  assert.deepEqual(own.changed[2].queues, ["kitchen"]);
+  assert.deepEqual(own.changed[3], { queues: own.changed[3].queues, conversations: true, delayed: false, transmission: false, archive: true });
+  assert.deepEqual([...own.changed[3].queues].sort(), ["counter", "kitchen"]);
   assert.deepEqual(own["message-enqueued"], [{ queue: "kitchen" }, { queue: "counter" }], "once per queue and commit");
   const states = [{ handle: initiator, state: "CO" }, { handle: initiator, state: "DI" }, { handle: target, state: "CD" }];
   assert.deepEqual(own["conversation-changed"].map(({ state }) => state).sort(), ["CD", "CO", "DI"]);
